@@ -11,7 +11,7 @@ import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
 import { type Attempt, Nodes, type Settings } from "./nodes";
-import type { Schema } from "./payload";
+import type { Schema } from "./schema";
 import { type FollowOptions, follow, type RangeOptions, read } from "./reading";
 import { Stream } from "./stream";
 import { expireStream, issueToken, listStreams, type StreamStatus, type TokenOptions } from "./stream-calls";
@@ -30,16 +30,16 @@ export interface ClientOptions extends Settings {
    * The nodes' gRPC addresses. Without them, the client reads `WEIR_NODE`, `WEIR_USER`, `WEIR_PASSWORD` and the paths
    * `WEIR_PASSWORD_FILE`, `WEIR_TLS_CA`, `WEIR_TLS_CERT` and `WEIR_TLS_KEY`, and falls back to the nodes of `weir dev`.
    */
-  nodes?: string | readonly string[];
+  nodes?: string | readonly string[] | undefined;
   /** Entries carry OpenTelemetry's context from their append to their handler. It needs `@opentelemetry/api`. */
-  tracing?: boolean;
+  tracing?: boolean | undefined;
 }
 
 export interface AppendOptions {
   /** An id of your own, such as an order's number. A later append with it, by the same producer, adds nothing. */
-  requestId?: string | number | bigint;
+  requestId?: string | number | bigint | undefined;
   /** Whose `requestId` it is; `app` by default. */
-  producer?: string;
+  producer?: string | undefined;
   /** The append throws `Conflict` unless this is the stream's last id. A new stream has "0". */
   lastId?: string;
 }
@@ -54,17 +54,17 @@ export interface StreamAppend {
 
 /** One of `delayMs`, `at`, `everyMs` and `cron`. The last two need a name. */
 export interface When {
-  delayMs?: number;
-  at?: Date;
-  everyMs?: number;
-  cron?: string;
+  delayMs?: number | undefined;
+  at?: Date | undefined;
+  everyMs?: number | undefined;
+  cron?: string | undefined;
   /** The time zone of `cron`; UTC by default. */
-  zone?: string;
+  zone?: string | undefined;
   /** Skips the times of `everyMs` or `cron` while a group has yet to finish the last entry. */
-  noOverlap?: boolean;
+  noOverlap?: boolean | undefined;
   /** An entry that waits under this name stays, unless you `replace` it. */
-  name?: string;
-  replace?: boolean;
+  name?: string | undefined;
+  replace?: boolean | undefined;
 }
 
 /** A client of one cluster. */

@@ -68,7 +68,7 @@ export function fieldMessages(fields: object): { name: Uint8Array; value: Uint8A
 }
 
 /** A copy, since it is sent later, when the caller may have changed the value. */
-function bytesOf(name: string, value: unknown): Uint8Array {
+export function bytesOf(name: string, value: unknown): Uint8Array {
   if (ArrayBuffer.isView(value)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
   if (value instanceof ArrayBuffer) return Buffer.from(value.slice(0));
   if (["string", "number", "bigint", "boolean"].includes(typeof value)) return Buffer.from(String(value));

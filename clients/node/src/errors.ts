@@ -1,6 +1,7 @@
 // The errors of a call, and what they say about repeating it.
 
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import type { Entry } from "./entry";
 import { details, type ErrorInfo } from "./protos";
 
 const NO_ANSWER = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED];
@@ -64,8 +65,8 @@ export class Trimmed extends WeirError {
 export class InvalidPayload extends TypeError {
   override name = "InvalidPayload";
 
-  /** A read can go on after `entryId`. */
-  constructor(message: string, readonly entryId?: string) {
+  /** A read can go on after `entryId`. `entry` is the one that doesn't fit, with its fields. */
+  constructor(message: string, readonly entryId?: string, readonly entry?: Entry) {
     super(message);
   }
 }

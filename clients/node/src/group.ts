@@ -16,19 +16,19 @@ import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 /** The options of `XGROUP SETPOLICY`. 0 is no limit. */
 export interface PolicyOptions {
   /** 30,000 by default. */
-  ackWaitMs?: number;
-  backoffMs?: readonly number[];
-  maxDeliver?: number;
+  ackWaitMs?: number | undefined;
+  backoffMs?: readonly number[] | undefined;
+  maxDeliver?: number | undefined;
   /** With `maxDeliver`, `{STREAM}:dead` by default. */
-  deadLetter?: string;
-  protect?: boolean;
-  orderBy?: string;
-  maxPending?: number;
-  jitterPercent?: number;
-  fairBy?: string;
-  perKey?: number;
-  rate?: { deliveries: number; windowMs: number };
-  maxBacklog?: number;
+  deadLetter?: string | undefined;
+  protect?: boolean | undefined;
+  orderBy?: string | undefined;
+  maxPending?: number | undefined;
+  jitterPercent?: number | undefined;
+  fairBy?: string | undefined;
+  perKey?: number | undefined;
+  rate?: { deliveries: number; windowMs: number } | undefined;
+  maxBacklog?: number | undefined;
 }
 
 /** The fields that each option has in the messages. */
@@ -49,18 +49,18 @@ const FIELDS: Record<keyof PolicyOptions, string[]> = {
 
 export interface DeclareOptions extends PolicyOptions {
   /** A new group skips the entries that the stream has already. */
-  fromEnd?: boolean;
+  fromEnd?: boolean | undefined;
   /** Removes finished entries this long after their append. Refused while another group of the stream lacks `protect`. */
-  keepFinishedMs?: number;
+  keepFinishedMs?: number | undefined;
   /** Gets the warnings; by default `console.warn`. */
-  warn?: Warn;
+  warn?: Warn | undefined;
 }
 
 export interface GroupOptions extends PolicyOptions {
   /** A new group skips the entries that the stream has already. */
-  fromEnd?: boolean;
+  fromEnd?: boolean | undefined;
   /** A group with another policy stays as it is, instead of being an error. */
-  existOk?: boolean;
+  existOk?: boolean | undefined;
 }
 
 /** The numbers of a group's entries that are not finished. */

@@ -7,9 +7,9 @@ export { Conflict, InvalidPayload, PositionLost, Trimmed, Unavailable, UnknownOu
 export type { DeclareOptions, Depth, Group, GroupOptions, PolicyOptions } from "./group";
 export { type Handler, Job, Reject, Retry, Snooze } from "./job";
 export type { Node, Tls } from "./node";
-export type { Schema } from "./payload";
 export { v1 } from "./protos";
-export type { FollowOptions, RangeOptions, ReadOptions } from "./reading";
-export type { Stream, TypedEntry, TypedJob } from "./stream";
+export type { FieldFilter, FollowOptions, RangeOptions, ReadOptions } from "./reading";
+export type { Schema } from "./schema";
+export type { Stream, TypedEntry, TypedJob, TypedReadOptions } from "./stream";
 export type { StreamStatus, TokenOptions } from "./stream-calls";
 export type { WorkOptions } from "./worker";

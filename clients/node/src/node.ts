@@ -35,9 +35,9 @@ LOOPBACK.addAddress("::1", "ipv6");
 
 /** Certificates in PEM. Without `ca`, the usual public authorities are trusted. */
 export interface Tls {
-  ca?: Buffer;
-  cert?: Buffer;
-  key?: Buffer;
+  ca?: Buffer | undefined;
+  cert?: Buffer | undefined;
+  key?: Buffer | undefined;
 }
 
 /** The generated stubs for one node. */

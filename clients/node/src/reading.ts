@@ -2,7 +2,7 @@
 
 import { types } from "node:util";
 import { status } from "@grpc/grpc-js";
-import { Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from "./entry";
+import { bytesOf, Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from "./entry";
 import { PositionLost, Trimmed, WeirError } from "./errors";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { RangeResponse__Output } from "./generated/weir/v1/RangeResponse";
@@ -10,41 +10,46 @@ import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import type { Nodes } from "./nodes";
 import { responses } from "./responses";
 
+/** `"NAME"` for a field with any value, and `"NAME=VALUE"` or `{ NAME: value }` for exactly that field. */
+export type FieldFilter = string | Readonly<Record<string, unknown>>;
+
+type StoredAs = (name: string, value: unknown) => Uint8Array;
+
 export interface ReadOptions {
-  after?: string;
+  after?: string | undefined;
   /** In place of `after`: the entries whose ids have this time or a later one. */
-  since?: Date;
+  since?: Date | undefined;
   /** Only the entries that contain this text, or that have the field `NAME=VALUE`. */
-  where?: string;
-  /** Only the entries with exactly the field `NAME=VALUE`, or with any field `NAME`. */
-  having?: string;
+  where?: string | undefined;
+  /** Only the entries with this field. */
+  having?: FieldFilter | undefined;
   /** Throws `Trimmed` if entries after the reader's position were trimmed. By default the process emits a warning. */
-  throwIfTrimmed?: boolean;
+  throwIfTrimmed?: boolean | undefined;
   /** Ends the loop. */
-  signal?: AbortSignal;
+  signal?: AbortSignal | undefined;
 }
 
 export interface RangeOptions extends ReadOptions {
-  before?: string;
+  before?: string | undefined;
   /** The newest entry first. */
-  reverse?: boolean;
-  limit?: number;
+  reverse?: boolean | undefined;
+  limit?: number | undefined;
   /** Leaves out the entries that are appended once the loop has begun. */
-  endAtLast?: boolean;
+  endAtLast?: boolean | undefined;
 }
 
 export interface FollowOptions extends ReadOptions {
-  /** Ends the loop after the first entry with the field `NAME`, or with exactly `NAME=VALUE`. */
-  until?: string;
+  /** Ends the loop after the first entry with this field. `"done"` also ends it at `done: false`, and `{ done: true }` doesn't. */
+  until?: FieldFilter | undefined;
   /**
    * Throws `PositionLost` if the stream is deleted, expires or is restored to an earlier state. So does `until`. By default the process
    * emits a warning.
    */
-  throwIfLost?: boolean;
+  throwIfLost?: boolean | undefined;
   /** Called once the loop has received all entries that existed at its start. */
-  onCaughtUp?: () => unknown;
+  onCaughtUp?: (() => unknown) | undefined;
   /** Called with each id up to which the loop has received all matches. */
-  onProgress?: (id: string) => unknown;
+  onProgress?: ((id: string) => unknown) | undefined;
 }
 
 export async function* read(nodes: Nodes, stream: string, all: RangeOptions): AsyncGenerator<Entry> {
@@ -66,7 +71,7 @@ export async function* read(nodes: Nodes, stream: string, all: RangeOptions): As
 
 export async function* follow(nodes: Nodes, stream: string, all: FollowOptions): AsyncGenerator<Entry> {
   const { until = "", throwIfLost, onCaughtUp, onProgress, ...options } = all;
-  const request = { ...requestOf(options), stream, until: text("until", until), reportCaughtUp: onCaughtUp !== undefined };
+  const request = { ...requestOf(options), stream, until: fieldText("until", until), reportCaughtUp: onCaughtUp !== undefined };
   const start = (node: Node) => node.streams.tail(request, nodes.metadata);
   let hasEnded = false;
   for await (const response of responses(nodes, { kind: "follower", start, isDone: () => hasEnded, signal: options.signal })) {
@@ -92,7 +97,16 @@ export async function* follow(nodes: Nodes, stream: string, all: FollowOptions):
 function requestOf(options: ReadOptions): { after: EntryId__Output | null; filter: string; having: string; messageBytesMax: number } {
   const { after, since, where = "", having = "", throwIfTrimmed: _throwIfTrimmed, signal: _signal, ...rest } = options;
   refuseUnknown(rest);
-  return { after: startOf(after, since), filter: text("where", where), having: text("having", having), messageBytesMax: MESSAGE_BYTES_MAX };
+  return { after: startOf(after, since), filter: text("where", where), having: fieldText("having", having), messageBytesMax: MESSAGE_BYTES_MAX };
+}
+
+export function fieldText(option: string, field: FieldFilter, storedAs: StoredAs = bytesOf): string {
+  if (typeof field !== "object" || field === null) return text(option, field);
+  const [[name = "=", value] = [], ...others] = Object.entries(field);
+  if (others.length > 0 || name.includes("=") || value === null || value === undefined) {
+    throw new TypeError(`${option} takes one field, such as { done: true }; its name can't have "=", and its value can't be null`);
+  }
+  return `${name}=${new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(storedAs(name, value))}`;
 }
 
 function text(option: string, value: string): string {

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientReadableStream } from "@grpc/grpc-js";
 import { TIMER_MS_MAX } from "./alarm";
-import { Failure } from "./errors";
+import { Failure, WeirError } from "./errors";
 import type { Node } from "./node";
 import { type Nodes, pauseMs } from "./nodes";
 
@@ -73,6 +73,8 @@ async function* responsesAt<T>(nodes: Nodes, node: Node, read: Read<T>, deadline
       yield response;
       if (read.kind === "range") timer = cancelAfter(nodes.timeoutMs);
     }
+    // A proxy may end a call without an error. A follower must then go on with another.
+    if (read.kind === "follower" && !read.isDone()) throw new WeirError("the node has ended the call");
   } finally {
     clearTimeout(timer);
     connection.openCallsCount--;

@@ -14,14 +14,14 @@ export interface StreamStatus {
 
 /** One of `stream` and `prefix`, and at least one of `read` and `append`. */
 export interface TokenOptions {
-  stream?: string;
-  prefix?: string;
-  read?: boolean;
-  append?: boolean;
+  stream?: string | undefined;
+  prefix?: string | undefined;
+  read?: boolean | undefined;
+  append?: boolean | undefined;
   /** Names the holder, who has idempotency keys and a limit of open requests of their own. */
-  subject?: string;
+  subject?: string | undefined;
   /** 15 minutes by default, and 24 hours at most. */
-  ttlMs?: number;
+  ttlMs?: number | undefined;
 }
 
 export async function* listStreams(nodes: Nodes, prefix: string): AsyncGenerator<StreamStatus> {

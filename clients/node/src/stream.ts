@@ -2,13 +2,20 @@
 
 import type { AppendOptions, Client, StreamAppend, When } from "./client";
 import type { Entry } from "./entry";
+import { InvalidPayload } from "./errors";
 import { Group, INTERNALS } from "./group";
 import type { Job } from "./job";
-import { decode, encode, type Schema } from "./payload";
-import type { FollowOptions, RangeOptions } from "./reading";
+import { decode, encode, fieldOf } from "./payload";
+import { type FieldFilter, type FollowOptions, fieldText, type RangeOptions } from "./reading";
+import type { Schema } from "./schema";
 
 export type TypedEntry<T> = Entry & { readonly data: T };
 export type TypedJob<T> = Job & { readonly data: T };
+
+export interface TypedReadOptions {
+  /** Gets the error of each entry that doesn't fit the schema. The loop then goes on without that entry. */
+  onInvalid?: ((error: InvalidPayload) => unknown) | undefined;
+}
 
 /**
  * From `Client.stream`. Its methods are those of the client, with data in place of fields. They throw `InvalidPayload` for
@@ -40,8 +47,8 @@ export class Stream<Input, Output = Input> {
     return this.client.unschedule(this.name, name);
   }
 
-  async *read(options?: RangeOptions): AsyncGenerator<TypedEntry<Output>> {
-    for await (const entry of this.client.read(this.name, options)) yield this.#typed(entry);
+  async *read({ onInvalid, having, ...options }: RangeOptions & TypedReadOptions = {}): AsyncGenerator<TypedEntry<Output>> {
+    yield* this.#typedAll(this.client.read(this.name, { ...options, having: this.#fieldText("having", having) }), onInvalid);
   }
 
   async last(): Promise<TypedEntry<Output> | undefined> {
@@ -49,12 +56,31 @@ export class Stream<Input, Output = Input> {
     return entry && this.#typed(entry);
   }
 
-  async *follow(options?: FollowOptions): AsyncGenerator<TypedEntry<Output>> {
-    for await (const entry of this.client.follow(this.name, options)) yield this.#typed(entry);
+  async *follow({ onInvalid, having, until, ...options }: FollowOptions & TypedReadOptions = {}): AsyncGenerator<TypedEntry<Output>> {
+    const fields = { having: this.#fieldText("having", having), until: this.#fieldText("until", until) };
+    yield* this.#typedAll(this.client.follow(this.name, { ...options, ...fields }), onInvalid);
   }
 
   group(name: string): Group<TypedJob<Output>> {
     return new Group({ ...this.client.group(this.name, name)[INTERNALS], convert: (job) => this.#typed(job) }, this.name, name);
+  }
+
+  #fieldText(option: string, field: FieldFilter = ""): string {
+    return fieldText(option, field, (name, value) => fieldOf(this.schema, name, value));
+  }
+
+  async *#typedAll(entries: AsyncIterable<Entry>, onInvalid: TypedReadOptions["onInvalid"]): AsyncGenerator<TypedEntry<Output>> {
+    for await (const entry of entries) {
+      let typed: TypedEntry<Output>;
+      try {
+        typed = this.#typed(entry);
+      } catch (error) {
+        if (!onInvalid || !(error instanceof InvalidPayload)) throw error;
+        await onInvalid(error);
+        continue;
+      }
+      yield typed;
+    }
   }
 
   #typed<E extends Entry>(entry: E): E & { readonly data: Output } {

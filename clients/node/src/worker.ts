@@ -31,17 +31,17 @@ export interface Names {
 
 export interface WorkOptions {
   /** The most handlers at a time; 1 by default. */
-  concurrency?: number;
+  concurrency?: number | undefined;
   /** The name of the consumer; by default that of the host. */
-  name?: string;
+  name?: string | undefined;
   /** Stops the worker, which then leaves SIGTERM and Ctrl-C to you. */
-  signal?: AbortSignal;
+  signal?: AbortSignal | undefined;
   /** A handler that takes longer has failed, and its job's `signal` is aborted. By default there is no limit. */
-  timeoutMs?: number;
+  timeoutMs?: number | undefined;
   /** How long a stopping worker waits for its handlers; 25,000 by default. */
-  drainTimeoutMs?: number;
+  drainTimeoutMs?: number | undefined;
   /** Gets failed handlers, lost entries and outages; by default `console.warn`. */
-  warn?: Warn;
+  warn?: Warn | undefined;
 }
 
 type Handle = (job: Job, lost: AbortController) => Promise<unknown>;
@@ -49,7 +49,7 @@ type Handle = (job: Job, lost: AbortController) => Promise<unknown>;
 export const warnOnConsole: Warn = (message, ...cause) => console.warn("weir:", message, ...cause);
 
 export class Worker {
-  readonly #options: Required<Omit<WorkOptions, "signal">> & WorkOptions;
+  readonly #options: { [K in Exclude<keyof WorkOptions, "signal">]-?: NonNullable<WorkOptions[K]> } & WorkOptions;
   readonly #runs: Runs;
   readonly #stopping = new AbortController();
   /** Aborted when a stopping worker waits no longer. */

@@ -62,3 +62,31 @@ test("an entry of another type fails alone, with its reason", async (t) => {
   assert.deepEqual(stop.signal.reason, [{ text: "7" }, { count: 7 }]);
   for await (const letter of client.follow("{orders}:dead", { after: "0" })) return assert.match(letter.get("weir-reason"), /count: .*expected number/);
 });
+
+test("a lenient schema makes up no member, and changes no text", async (t) => {
+  const { client } = await temporaryServer(t);
+  await client.append("s", { other: "1.10" });
+  for (const member of [z.coerce.number(), z.coerce.date()]) await assert.rejects(client.stream("s", z.object({ member })).last(), /member/);
+  for (const other of [z.string().catch("unknown"), z.coerce.string()]) {
+    assert.deepEqual((await client.stream("s", z.object({ other })).last()).data, { other: "1.10" });
+  }
+});
+
+test("no variant of a union is taken for an earlier one", async (t) => {
+  const { client } = await temporaryServer(t);
+  const events = client.stream("s", z.union([z.object({ euros: z.int() }), z.object({ euros: z.int(), reason: z.string().optional() })]));
+  await assert.rejects(events.append({ euros: 30, reason: "late" }), /reason: .* give each variant a tag/);
+  await client.append("s", { euros: 30, reason: "late" });
+  await assert.rejects(events.last(), /give each variant a tag/);
+});
+
+test("a follower can pass an entry of another type, and end at a member's exact value", async (t) => {
+  const { client } = await temporaryServer(t);
+  const steps = client.stream("steps", z.object({ done: z.boolean() }));
+  await client.appendAll("steps", [{ done: false }, { kind: "new" }, { done: true }, { done: false }]);
+  const seen = [];
+  const onInvalid = (/** @type {any} */ error) => seen.push(error.entry.get("kind"));
+  for await (const step of steps.follow({ after: "0", until: { done: true }, onInvalid })) seen.push(step.data.done);
+  assert.deepEqual(seen, [false, "new", true]);
+  await assert.rejects(steps.follow({ until: { dnoe: true } }).next(), /no member "dnoe"/);
+});
