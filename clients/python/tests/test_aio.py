@@ -1,8 +1,12 @@
 """`weir.aio`, and workers on an event loop that ends."""
 
 import asyncio
+import inspect
 import os
+import signal
 import socket
+import subprocess
+import sys
 import threading
 from dataclasses import dataclass
 
@@ -92,3 +96,108 @@ def test_the_end_of_its_loop_counts_against_no_job_of_a_worker(weir_server: Serv
             jobs = []
             work_until_empty(group, jobs.append)
             assert [job.deliveries for job in jobs] == [1] * 4
+
+
+def test_each_method_has_help_for_editors() -> None:
+    classes = [getattr(module, name) for module in (weir, weir.aio) for name in ("Client", "Entries", "Group", "Stream", "Worker")]
+    methods = [method for it in classes for name, method in inspect.getmembers(it, inspect.isfunction) if not name.startswith("_")]
+    assert [method.__qualname__ for method in methods if not method.__doc__] == []
+
+
+def test_under_running_a_failed_worker_shows_and_stops_no_other(weir_server: Server) -> None:
+    async def main() -> None:
+        handled = asyncio.Queue()
+        async with weir.aio.Client(weir_server.grpc) as client:
+            lost, kept = [(await client.group(name, "g").declare()).worker(handled.put) for name in ("lost", "kept")]
+            async with weir.running(lost, kept) as workers:
+                workers.check()
+                await client.delete("lost")
+                while workers.is_healthy:
+                    await client.last("kept")
+                assert list(workers.errors) == [lost]
+                assert await client.append("kept", {"n": 1}) == (await handled.get()).id
+
+    with pytest.raises(weir.Error, match="not exist"):
+        asyncio.run(main())
+
+
+def test_a_follower_goes_on_after_a_wait_has_timed_out(weir_server: Server, weir_client: weir.Client) -> None:
+    async def main(client: weir.Client | weir.aio.Client) -> None:
+        weir_client.delete("s")
+        entries = client.follow("s", after="0", until="done")
+        iterator = aiter(entries)
+        for fields in [{"n": 1}, {"n": 2}, {"done": 1}]:
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(anext(iterator), 0.01)
+            with pytest.raises(RuntimeError, match="only one loop"):
+                aiter(entries)
+            assert weir_client.append("s", fields) == (await anext(iterator)).id
+        assert await anext(iterator, None) is None
+
+    for client in [weir_client, weir.aio.Client(weir_server.grpc)]:
+        asyncio.run(main(client))
+
+
+def test_a_loop_that_is_left_or_cancelled_ends_its_call(weir_server: Server, weir_client: weir.Client) -> None:
+    async def follow(client: weir.aio.Client, began: asyncio.Event, *, leaves: bool) -> None:
+        async for _ in client.follow("s", after="0"):
+            began.set()
+            if leaves:
+                break
+
+    async def main(*, leaves: bool) -> None:
+        async with weir.aio.Client(weir_server.grpc) as client:
+            began = asyncio.Event()
+            following = asyncio.create_task(follow(client, began, leaves=leaves))
+            await began.wait()
+            following.cancel()
+            await asyncio.wait([following])
+            assert [it.open_calls_count for it in client._transport.session.nodes.current._streaming] == [0]
+
+    weir_client.append("s", {"n": 1})
+    asyncio.run(main(leaves=True))
+    asyncio.run(main(leaves=False))
+
+
+@pytest.mark.parametrize("then_appends", [False, True])
+def test_ctrl_c_arrives_while_the_body_of_a_loop_works(weir_server: Server, weir_client: weir.Client, then_appends: bool) -> None:
+    async def main() -> None:
+        client = weir.aio.Client(weir_server.grpc)
+        async for entry in client.follow("s", after="0"):
+            seen.append(entry)
+            signal.raise_signal(signal.SIGINT)
+            if then_appends:
+                await client.delete("other")
+
+    seen = []
+    weir_client.append_all("s", [{"n": 1}, {"n": 2}])
+    with pytest.raises(KeyboardInterrupt):
+        asyncio.run(main())
+    assert len(seen) == 1
+
+
+def test_forked_children_live_and_are_told_at_once_that_they_cannot_use_weir_aio(weir_server: Server) -> None:
+    program = f"""
+import asyncio, collections, multiprocessing, weir
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+client = weir.aio.Client({weir_server.grpc!r})
+outcomes = collections.Counter()
+def in_child():
+    # New threads get the stacks of the parent's threads.
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(lambda _: sum(range(100_000)), range(8)))
+    asyncio.run(client.last("jobs"))
+async def handle(job):
+    with ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
+        outcomes[repr(pool.submit(in_child).exception())[:33]] += 1
+    if outcomes.total() == 20:
+        worker.stop()
+worker = client.group("jobs", "g").worker(handle)
+async def main():
+    await client.append_all("jobs", [dict(n=1)] * 20)
+    await client.group("jobs", "g").declare()
+    await worker.run()
+asyncio.run(main())
+print(*outcomes)
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "RuntimeError(\"weir.aio can't work\n"

@@ -1,8 +1,9 @@
 """Typed streams."""
 
+import asyncio
 import enum
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
@@ -95,6 +96,34 @@ def test_data_that_would_not_read_back_equal_is_refused() -> None:
     for data in [Line("\ud83d", 1, None), Line(7, 1, None), Order(ratio=float("nan")), Unclear(either="7"), Unclear(coupon=None)]:
         with pytest.raises(weir.InvalidPayload):
             make_job(data)
+
+
+def test_a_variant_that_would_read_back_as_another_is_refused_with_advice() -> None:
+    paid = make_dataclass("Paid", [("euros", int)])
+    withdrawn = make_dataclass("Withdrawn", [("euros", int)])
+    refunded = make_dataclass("Refunded", [("euros", int), ("reason", str | None, None)])
+    for other in [withdrawn, refunded]:
+        with pytest.raises(weir.InvalidPayload, match=f"as Paid, not as {other.__name__}; give each class of the union a tag"):
+            codec_of(paid | other).encode(other(30))
+
+
+def test_a_follower_can_pass_an_entry_of_another_type_and_end_at_a_members_exact_value(weir_client: weir.Client) -> None:
+    def note(error: weir.InvalidPayload) -> None:
+        seen.append(error.entry["kind"])
+
+    async def follow() -> None:
+        async for order in orders.follow(after="0", until={"paid": True}, on_invalid=note):
+            seen.append(order.data.paid)
+
+    seen = []
+    orders = weir_client.stream("orders", Order)
+    weir_client.append_all("orders", [{"paid": False}, {"kind": "new"}, {"paid": True}, {"paid": False}])
+    for order in orders.follow(after="0", until={"paid": True}, on_invalid=note):
+        seen.append(order.data.paid)
+    asyncio.run(follow())
+    assert seen == [False, "new", True] * 2
+    with pytest.raises(ValueError, match="no field 'payed'"):
+        orders.follow(until={"payed": True})
 
 
 def test_an_entry_of_another_type_fails_alone_with_its_reason(weir_client: weir.Client) -> None:

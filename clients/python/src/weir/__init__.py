@@ -21,7 +21,7 @@ from ._reading import Entries
 from ._settings import Tls
 from ._stream import Stream
 from ._stream_calls import StreamStatus
-from ._worker import Worker, run, run_async, running
+from ._worker import Running, Worker, run, run_async, running
 
 __all__ = [
     "AsyncClient",
@@ -38,6 +38,7 @@ __all__ = [
     "Redriven",
     "Reject",
     "Retry",
+    "Running",
     "Snooze",
     "Stream",
     "StreamAppend",

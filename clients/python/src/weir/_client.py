@@ -112,8 +112,8 @@ class Client:
         """The entries `after` an id or `since` a time, and `before` an id. The oldest comes first, or with `reverse` the newest.
 
         With `end_at_last`, it leaves out what is appended meanwhile. `having` selects the entries with exactly the field
-        `NAME=VALUE`, or with any field `NAME`. `where` searches all names and values for a text. If entries after the reader's
-        position were trimmed, it logs a warning, or with `raise_if_trimmed` raises `Trimmed`.
+        `NAME=VALUE` or `{NAME: value}`, or with any field `NAME`. `where` searches all names and values for a text. If entries after the
+        reader's position were trimmed, it logs a warning, or with `raise_if_trimmed` raises `Trimmed`.
         """
         return Entries(self._transport, read_cursor(stream, **options), lambda entry: entry)
 
@@ -124,9 +124,11 @@ class Client:
     def follow(self, stream: str, **options: Unpack[FollowOptions]) -> Entries:
         """As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun.
 
-        It ends after the first entry with the field that `until` names. If the stream is deleted, expires or is restored to an
-        earlier state, it logs a warning, or with `raise_if_lost` or `until` raises `PositionLost`. `on_caught_up` is called once the
-        loop has received all entries that existed at its start, and `on_progress` with each id up to which it has received all matches.
+        It ends after the first entry with the field that `until` names, in a form of `having`. If the stream is deleted, expires or is
+        restored to an earlier state, it logs a warning, or with `raise_if_lost` or `until` raises `PositionLost`.
+
+        `on_caught_up` is called once the loop has received all entries that existed at its start, and `on_progress` with each id up to
+        which it has received all matches.
         """
         return Entries(self._transport, follow_cursor(stream, **options), lambda entry: entry)
 

@@ -1,8 +1,7 @@
 """`Cursor`: the entries that a read has yet to return. It does no I/O."""
 
-import inspect
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, TypedDict
@@ -10,7 +9,16 @@ from typing import Any, TypedDict
 import grpc
 from typing_extensions import TypeVar
 
-from ._entry import Entry, Since, entry_of, id_before, id_message, id_of, start_of
+from ._entry import (
+    Entry,
+    Since,
+    bytes_of,
+    entry_of,
+    id_before,
+    id_message,
+    id_of,
+    start_of,
+)
 from ._errors import Error, PositionLost, Trimmed
 from ._node import MESSAGE_BYTES_MAX, Connection
 from ._nodes import log
@@ -19,18 +27,22 @@ from .v1.streams_pb2 import RangeRequest, RangeResponse, TailRequest, TailRespon
 
 EntryType = TypeVar("EntryType", bound=Entry, default=Entry)
 Response = RangeResponse | TailResponse
+Callback = Callable[[], object]
+FieldFilter = str | Mapping[str, object]
+"""`NAME` for a field with any value, and `NAME=VALUE` or `{NAME: value}` for exactly that field."""
+StoredAs = Callable[[str, object], bytes]
 
 
 class _Selection(TypedDict, total=False):
     after: str | None
     since: Since | None
     where: str
-    having: str
+    having: FieldFilter
     raise_if_trimmed: bool
 
 
 class FollowOptions(_Selection, total=False):
-    until: str
+    until: FieldFilter
     raise_if_lost: bool
     on_caught_up: Callable[[], object] | None
     on_progress: Callable[[str], object] | None
@@ -43,16 +55,15 @@ class ReadOptions(_Selection, total=False):
     end_at_last: bool
 
 
+class EndedEarly(Error):
+    """The call of a follower has ended without an error, and before the end that the follower has asked for."""
+
+
 @dataclass(frozen=True)
 class Page:
     entries: list[Entry]
-    callbacks: list[Callable[[], object]]
+    callbacks: list[Callback]
     """They are due once the reader's loop has handled the entries."""
-
-    async def await_callbacks(self) -> None:
-        for callback in self.callbacks:
-            if inspect.isawaitable(result := callback()):
-                await result
 
 
 @dataclass
@@ -70,6 +81,11 @@ class Cursor(ABC):
     @abstractmethod
     def take(self, response: Any) -> Page:  # noqa: ANN401
         """Moves past a response of that call."""
+
+    def check_end_of_call(self) -> None:
+        """A proxy may end a call without an error. A follower must then go on with another."""
+        if self.is_endless and not self.is_done:
+            raise EndedEarly("the node has ended the call")
 
     def _entries_of(self, response: Response, where: str, has_new_options: bool) -> list[Entry]:
         if where and not response.HasField("examined"):
@@ -129,7 +145,7 @@ class _TailCursor(Cursor):
         entries = self._entries_of(response, request.filter, bool(request.having or request.until or request.report_caught_up))
         if response.HasField("position_lost"):
             self._report_loss(id_of(response.position_lost.last_id))
-        callbacks: list[Callable[[], object]] = []
+        callbacks: list[Callback] = []
         if self.on_progress and response.after != request.after:
             callbacks.append(partial(self.on_progress, id_of(response.after)))
         if self.on_caught_up and response.caught_up:
@@ -150,6 +166,7 @@ class _TailCursor(Cursor):
 
 def read_cursor(
     stream: str,
+    stored_as: StoredAs = bytes_of,
     *,
     after: str | None = "0",
     since: Since | None = None,
@@ -158,7 +175,7 @@ def read_cursor(
     limit: int | None = None,
     end_at_last: bool = False,
     where: str = "",
-    having: str = "",
+    having: FieldFilter = "",
     raise_if_trimmed: bool = False,
 ) -> Cursor:
     request = RangeRequest(
@@ -168,7 +185,7 @@ def read_cursor(
         reverse=reverse,
         end_at_last=end_at_last,
         filter=_text("where", where),
-        having=_text("having", having),
+        having=_field_text("having", having, stored_as),
         allow_empty_pages=True,
         message_bytes_max=MESSAGE_BYTES_MAX,
     )
@@ -177,12 +194,13 @@ def read_cursor(
 
 def follow_cursor(
     stream: str,
+    stored_as: StoredAs = bytes_of,
     *,
     after: str | None = None,
     since: Since | None = None,
     where: str = "",
-    having: str = "",
-    until: str = "",
+    having: FieldFilter = "",
+    until: FieldFilter = "",
     raise_if_trimmed: bool = False,
     raise_if_lost: bool = False,
     on_caught_up: Callable[[], object] | None = None,
@@ -192,14 +210,23 @@ def follow_cursor(
         stream=stream,
         after=start_of(after, since),
         filter=_text("where", where),
-        having=_text("having", having),
-        until=_text("until", until),
+        having=_field_text("having", having, stored_as),
+        until=_field_text("until", until, stored_as),
         report_caught_up=on_caught_up is not None,
         message_bytes_max=MESSAGE_BYTES_MAX,
     )
     return _TailCursor(
         stream, raise_if_trimmed, request=request, raise_if_lost=raise_if_lost, on_caught_up=on_caught_up, on_progress=on_progress
     )
+
+
+def _field_text(option: str, field: FieldFilter, stored_as: StoredAs) -> str:
+    if not isinstance(field, Mapping):
+        return _text(option, field)
+    if len(field) != 1 or "=" in "".join(field) or None in field.values():
+        raise ValueError(f"`{option}` takes one field, such as {{'done': True}}; its name can't have `=`, and its value can't be None")
+    [(name, value)] = field.items()
+    return f"{name}={stored_as(name, value).decode()}"
 
 
 def _text(option: str, value: str) -> str:

@@ -7,6 +7,8 @@ from typing import Self
 import grpc
 from google.rpc import error_details_pb2, status_pb2
 
+from ._entry import Entry
+
 _NO_ANSWER = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 # What grpcio makes of a connection that breaks in the middle of a call.
 _BROKEN = (grpc.StatusCode.CANCELLED, grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN)
@@ -83,10 +85,12 @@ class Trimmed(Error):
 class InvalidPayload(ValueError):
     """Data for a typed stream would not read back equal, or an entry doesn't fit the type."""
 
-    def __init__(self, message: str, entry_id: str | None = None) -> None:
+    def __init__(self, message: str, entry_id: str | None = None, entry: Entry | None = None) -> None:
         super().__init__(message)
         self.entry_id = entry_id
         """A read can go on after this id."""
+        self.entry = entry
+        """The entry that doesn't fit, with its fields."""
 
 
 @dataclass(frozen=True)

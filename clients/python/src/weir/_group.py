@@ -33,6 +33,7 @@ class Group(GroupCalls[Transport, Worker, JobType]):
         return self
 
     def depth(self) -> Depth:
+        """Counts the jobs that wait, the pending ones and the dead letters."""
         return self._transport.run(self._depth())
 
     def redrive(self, *, add_missing: bool = False) -> Redriven:

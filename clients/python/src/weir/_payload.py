@@ -1,13 +1,12 @@
 """Typed payloads, to and from the fields of an entry. `docs/reference/payloads.md` has the mapping, which all libraries share."""
 
-import dataclasses
 import functools
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
-from datetime import datetime
 from typing import Any, Generic, TypeVar
 
+from ._difference import difference_of
 from ._entry import Entry, TypedEntry, bytes_of
 from ._errors import InvalidPayload
 from ._job import Job, TypedJob
@@ -40,6 +39,7 @@ class Codec(Generic[_T]):
         except ImportError as error:
             raise ImportError("typed streams need pydantic 2.11 or later: pip install pydantic") from error
         self._adapter = pydantic.TypeAdapter(model)
+        self._any_adapter: pydantic.TypeAdapter[object] = pydantic.TypeAdapter(object)
         self._name = getattr(model, "__name__", str(model))
         self._shapes = self._shapes_of(by_alias=True)
         self._binary_attributes = {
@@ -56,18 +56,25 @@ class Codec(Generic[_T]):
     def encode(self, data: _T) -> dict[str, bytes]:
         """Refuses data that would not read back equal."""
         try:
-            dump = functools.partial(self._adapter.dump_python, data, by_alias=True, round_trip=True, warnings="error")
+            # A default need not have its member's type, as in `price: Decimal = 0`. What counts is how it reads back.
+            dump = functools.partial(self._adapter.dump_python, data, by_alias=True, round_trip=True, warnings=False)
             members = dump(mode="json", exclude=self._binary_attributes)
             if self._binary_attributes:
                 members |= dump(include=self._binary_attributes)
             fields = {name: bytes_of(name, value) for name, value in members.items() if value is not None}
-            read_back = _members_of(self._decode(tuple((name.encode(), value) for name, value in fields.items())))
-        except (TypeError, ValueError) as error:
+            read_back = self._decode(tuple((name.encode(), value) for name, value in fields.items()))
+        except (AttributeError, TypeError, ValueError) as error:
             raise InvalidPayload(f"the data would not read back as {self._name}: {_reason_of(error)}") from error
-        for name, value in _members_of(data).items():
-            if not _is_same(value, read_back.get(name)):
-                raise InvalidPayload(f"the member {name!r} would read back as {read_back.get(name)!r:.80}, not as {value!r:.80}")
+        if difference := difference_of(data, read_back):
+            raise InvalidPayload(difference)
         return fields or {_EMPTY: b""}
+
+    def field(self, name: str, value: object) -> bytes:
+        """The field in which a member with this value is stored."""
+        if not any(shape.may_have(name) for shape in self._shapes):
+            names = sorted({it for shape in self._shapes for it in shape.types})
+            raise ValueError(f"{self._name} has no field {name!r}; it has {', '.join(names)}")
+        return bytes_of(name, value if isinstance(value, bytes) else self._any_adapter.dump_python(value, mode="json"))
 
     def entry(self, entry: Entry) -> TypedEntry[_T]:
         return TypedEntry(entry.id, entry.fields, data=self._data_of(entry))
@@ -79,7 +86,7 @@ class Codec(Generic[_T]):
         try:
             return self._decode(entry.fields)
         except ValueError as error:
-            raise InvalidPayload(f"entry {entry.id} is no {self._name}: {_reason_of(error)}", entry.id) from error
+            raise InvalidPayload(f"entry {entry.id} is no {self._name}: {_reason_of(error)}", entry.id, entry) from error
 
     def _decode(self, fields: tuple[tuple[bytes, bytes], ...]) -> _T:
         visible: dict[str, bytes] = {}
@@ -105,11 +112,17 @@ class _Shape:
         others = schema.get("additionalProperties")
         self.types = {name: _types_of(it, root) for name, it in members.items()}
         self._other_types = _types_of(others, root) if isinstance(others, dict) else _ANY_TYPE
-        self._tags = {name: bytes_of(name, it["const"]) for name, it in members.items() if "const" in it}
+        self._is_open = bool(others)
+        self._tags = {name: values for name, it in members.items() if (values := _literals_of(name, it, root))}
         self._nulls = {name: None for name in schema.get("required", ()) if type(None) in self.types.get(name, ())}
+        self._needed = set(schema.get("required", ())) & members.keys() - self._nulls.keys()
 
-    def likeness(self, fields: dict[str, bytes]) -> tuple[bool, int]:
-        return self._tags.items() <= fields.items(), len(fields.keys() & self.types.keys())
+    def may_have(self, name: str) -> bool:
+        return self._is_open or name in self.types
+
+    def likeness(self, fields: dict[str, bytes]) -> tuple[bool, bool, int]:
+        has_tags = all(fields[name] in values for name, values in self._tags.items() if name in fields)
+        return has_tags, self._needed <= fields.keys(), len(fields.keys() & self.types.keys())
 
     def members_of(self, fields: dict[str, bytes]) -> dict[str, object]:
         return {**self._nulls, **{name: _value_of(value, self.types.get(name, self._other_types)) for name, value in fields.items()}}
@@ -123,6 +136,12 @@ def _variants(schema: _Schema, root: _Schema) -> Iterator[_Schema]:
             yield from _variants(part, root)
     else:
         yield schema
+
+
+def _literals_of(name: str, schema: _Schema, root: _Schema) -> set[bytes]:
+    """The fields of the few values that a member can have; none if it can have any."""
+    literals = [[it["const"]] if "const" in it else it.get("enum") for it in _variants(schema, root)]
+    return {bytes_of(name, value) for values in literals for value in values or ()} if all(literals) else set()
 
 
 def _types_of(schema: _Schema, root: _Schema) -> set[type]:
@@ -141,26 +160,6 @@ def _value_of(field: bytes, types: set[type]) -> object:
         with suppress(UnicodeDecodeError):
             return field.decode()
     return field
-
-
-def _members_of(data: Any) -> Mapping[str, object]:  # noqa: ANN401
-    if dataclasses.is_dataclass(data):
-        return {it.name: getattr(data, it.name) for it in dataclasses.fields(data)}
-    return dict(data)
-
-
-def _is_same(one: Any, other: Any) -> bool:  # noqa: ANN401
-    """As `==`, for which a time in the hour that its zone repeats equals no time of another zone."""
-    if one == other:
-        return True
-    if type(one) is not type(other):
-        return False
-    if isinstance(one, datetime):
-        return one.isoformat() == str(other.isoformat())
-    if isinstance(one, list | tuple):
-        return len(one) == len(other) and all(map(_is_same, one, other))
-    has_members = isinstance(one, dict) or dataclasses.is_dataclass(one) or hasattr(one, "model_dump")
-    return has_members and _is_same(list(_members_of(one).items()), list(_members_of(other).items()))
 
 
 def _reason_of(error: Exception) -> str:

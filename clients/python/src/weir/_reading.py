@@ -4,57 +4,56 @@ import asyncio
 import math
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Generic
+from itertools import chain
+from typing import Any
 
 import grpc
 
-from ._cursor import Cursor, EntryType, Page
+from ._cursor import Cursor, EndedEarly, EntryType, Page
 from ._entry import Entry
+from ._iteration import AsyncLoop, BaseEntries, OnInvalid
 from ._node import Connection
 from ._nodes import pauses
 from ._transport import Transport
 from ._watchdog import watchdog
 
 
-class Entries(Generic[EntryType]):
+class Entries(BaseEntries[EntryType]):
     """Entries for one `for` or `async for`. If a node fails, they go on at another, without gap or repeat."""
 
-    def __init__(self, transport: Transport, cursor: Cursor, convert: Callable[[Entry], EntryType]) -> None:
+    def __init__(
+        self, transport: Transport, cursor: Cursor, convert: Callable[[Entry], EntryType], on_invalid: OnInvalid | None = None
+    ) -> None:
+        super().__init__(cursor, convert, on_invalid)
         self._transport = transport
-        self._cursor = cursor
-        self._convert = convert
         self._call: Any = None
         self._closed = threading.Event()
 
-    def close(self) -> None:
-        """Ends the loop. Another thread may call it."""
+    def _end_call(self) -> None:
         self._closed.set()
         if self._call is not None:
             self._call.cancel()
 
     def __iter__(self) -> Iterator[EntryType]:
+        self._begin_loop()
         try:
-            for page in self._pages():
-                yield from map(self._convert, page.entries)
-                for callback in page.callbacks:
-                    callback()
-        finally:
+            for item in chain.from_iterable(map(self._items_of, self._pages())):
+                if callable(item):
+                    item()
+                else:
+                    yield item
             self.close()
+        finally:
+            self._end_call()
 
-    async def __aiter__(self) -> AsyncIterator[EntryType]:
+    def __aiter__(self) -> AsyncLoop[EntryType]:
+        self._begin_loop()
         # A follower waits without end, so it must not take a thread of the loop's own executor.
         executor = ThreadPoolExecutor(1, "weir-reader")
         pages = self._pages()
-        try:
-            while (page := await asyncio.wrap_future(executor.submit(lambda: next(pages, None)))) is not None:
-                for entry in page.entries:
-                    yield self._convert(entry)
-                await page.await_callbacks()
-        finally:
-            self.close()
-            executor.shutdown(wait=False)
+        return AsyncLoop(self, lambda: asyncio.wrap_future(executor.submit(next, pages, None)))
 
     def _pages(self) -> Iterator[Page]:
         # Failed calls share a deadline, and a response ends it.
@@ -69,8 +68,9 @@ class Entries(Generic[EntryType]):
                     for page in self._pages_on(connection, deadline):
                         deadline = math.inf
                         yield page
+                self._cursor.check_end_of_call()
                 return
-            except grpc.RpcError as failure:
+            except (grpc.RpcError, EndedEarly) as failure:
                 if self._closed.is_set():
                     return
                 self._transport.nodes.check_retry_of_read(node, failure, deadline - pause)

@@ -58,7 +58,7 @@ class Worker:
         ended.set_running_or_notify_cancel()
         try:
             self._consume(owner)
-        except Exception as error:  # noqa: BLE001 - `run_async` raises it.
+        except BaseException as error:  # noqa: BLE001 - `run_async` raises it.
             ended.set_exception(error)
         else:
             ended.set_result(None)
@@ -104,26 +104,46 @@ async def run_async(*workers: AnyWorker) -> None:
         pass_on_signal()
 
 
+class Running:
+    """The workers of a `running` block, for a health check."""
+
+    def __init__(self) -> None:
+        self.errors: dict[AnyWorker, Exception] = {}
+        """Why each worker has ended that was not told to."""
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether no worker has ended with an error. An outage of the cluster ends none."""
+        return not self.errors
+
+    def check(self) -> None:
+        """Raises the error of the first worker that has ended with one."""
+        for error in self.errors.values():
+            raise error.with_traceback(None)
+
+    async def _run(self, worker: AnyWorker) -> None:
+        try:
+            await worker.run_async()
+        except Exception as error:  # noqa: BLE001 - `check` raises it.
+            log.exception("a worker has stopped")
+            self.errors[worker] = error
+
+
 @asynccontextmanager
-async def running(*workers: AnyWorker) -> AsyncIterator[None]:
+async def running(*workers: AnyWorker) -> AsyncIterator[Running]:
     """Runs workers beside a block, such as FastAPI's lifespan, and drains them at its end. It leaves signals alone.
 
-    An error that ends the workers is logged at once, and raised at the end of the block.
+    If a worker ends with an error, the others go on. The error is logged at once, shown by the `Running` that the block gets,
+    and raised at the end of the block.
     """
-
-    async def run_and_log() -> None:
-        try:
-            await _run_all(workers)
-        except Exception:
-            log.exception("the workers have stopped")
-            raise
-
-    task = asyncio.create_task(run_and_log())
+    status = Running()
+    all_ended = asyncio.gather(*map(status._run, workers), return_exceptions=True)
     try:
-        yield
+        yield status
     finally:
         _stop_all(workers)
-        await task
+        await all_ended
+        status.check()
 
 
 def _stop_all(workers: tuple[AnyWorker, ...]) -> None:

@@ -3,15 +3,16 @@
 import asyncio
 import math
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 import grpc
 
-from .._cursor import Cursor, EntryType, Response
+from .._cursor import Cursor, EntryType, Page, Response
 from .._entry import Entry
 from .._errors import Error
+from .._iteration import AsyncLoop, BaseEntries, OnInvalid
 from .._node import Node
 from .._nodes import pauses
 from ._tasks import result_of
@@ -20,61 +21,66 @@ from ._transport import Transport
 _T = TypeVar("_T")
 
 
-class Entries(Generic[EntryType]):
-    """Entries for one `async for`. If a node fails, they go on at another, without gap or repeat."""
+class Entries(BaseEntries[EntryType]):
+    """Entries for one `async for`. If a node fails, they go on at another, without gap or repeat.
 
-    def __init__(self, transport: Transport, cursor: Cursor, convert: Callable[[Entry], EntryType]) -> None:
+    The wait for an entry may be cancelled, as by `asyncio.wait_for(anext(iterator), 15)`. The next wait then goes on.
+    """
+
+    def __init__(
+        self, transport: Transport, cursor: Cursor, convert: Callable[[Entry], EntryType], on_invalid: OnInvalid | None = None
+    ) -> None:
+        super().__init__(cursor, convert, on_invalid)
         self._transport = transport
-        self._cursor = cursor
-        self._convert = convert
+        self._node: Node | None = None
+        """That of the open call."""
         self._call: Any = None
         self._resources = ExitStack()
         self._is_closed = False
 
-    def close(self) -> None:
-        """Ends the loop. Another task may call it."""
+    def _end_call(self) -> None:
         self._is_closed = True
         self._resources.close()
 
-    async def __aiter__(self) -> AsyncIterator[EntryType]:
-        try:
-            while begun := await self._begin():
-                node, response = begun
-                while response:
-                    page = self._cursor.take(response)
-                    for entry in page.entries:
-                        yield self._convert(entry)
-                    await page.await_callbacks()
-                    try:
-                        response = await self._next_response(time.monotonic() + self._transport.timeout)
-                    except (grpc.RpcError, Error) as failure:
-                        await self._pause_after(node, failure, math.inf, next(pauses()))
-                        break
-                else:
-                    return
-        finally:
-            self.close()
+    def __aiter__(self) -> AsyncLoop[EntryType]:
+        self._begin_loop()
+        return AsyncLoop(self, self._next_page)
 
-    async def _begin(self) -> tuple[Node, Response | None] | None:
+    async def _next_page(self) -> Page | None:
+        """None if the read has ended."""
+        response = await self._continue(self._node) if self._node else await self._begin()
+        return self._cursor.take(response) if response else None
+
+    async def _continue(self, node: Node) -> Response | None:
+        try:
+            return await self._next_response(time.monotonic() + self._transport.timeout)
+        except (grpc.RpcError, Error) as failure:
+            await self._pause_after(node, failure, math.inf, next(pauses()))
+        return await self._begin()
+
+    async def _begin(self) -> Response | None:
         """Starts a call at a node that serves, and returns its first response. None if the read has ended."""
         session = self._transport.session
         async with (session.followers if self._cursor.is_endless else session.reads).turn() as deadline:
             for pause in pauses():
                 if self._is_closed or self._cursor.is_done:
                     break
-                node = session.nodes.current
+                self._node = node = session.nodes.current
                 self._call = self._cursor.start(self._resources.enter_context(node.streaming()), session.nodes.metadata)
                 self._resources.callback(self._call.cancel)
                 try:
                     session.nodes.note_cluster(await self._before(deadline, self._call.initial_metadata()))
-                    return node, await self._next_response(deadline)
+                    return await self._next_response(deadline)
                 except (grpc.RpcError, Error) as failure:
                     await self._pause_after(node, failure, deadline, pause)
         return None
 
     async def _next_response(self, deadline: float) -> Response | None:
         read = self._call.read()
-        return await (result_of(read) if self._cursor.is_endless else self._before(deadline, read)) or None
+        response: Response | None = await (result_of(read) if self._cursor.is_endless else self._before(deadline, read)) or None
+        if not response:
+            self._cursor.check_end_of_call()
+        return response
 
     async def _before(self, deadline: float, operation: Awaitable[_T]) -> _T:
         timer = asyncio.get_running_loop().call_later(deadline - time.monotonic(), self._call.cancel)

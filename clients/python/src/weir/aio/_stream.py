@@ -7,6 +7,7 @@ from typing_extensions import TypeForm
 
 from .._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
 from .._entry import TypedEntry
+from .._iteration import OnInvalid
 from .._job import TypedJob
 from .._requests import AppendOptions
 from .._schedule import When
@@ -31,26 +32,40 @@ class Stream(TypedStream[_T]):
         self._client = client
 
     async def append(self, data: _T, **options: Unpack[AppendOptions]) -> str:
+        """Appends an entry once, and returns its id. `request_id`, `producer` and `last_id` are those of `Client.append`."""
         return await self._client.append(self.name, self._codec.encode(data), **options)
 
     async def append_all(self, entries: Iterable[_T], **options: Unpack[AppendOptions]) -> list[str]:
+        """Appends up to 1,000 entries, all or none, and returns their ids."""
         return await self._client.append_all(self.name, map(self._codec.encode, entries), **options)
 
     async def schedule(self, data: _T, **when: Unpack[When]) -> str:
+        """Appends an entry after a `delay`, `at` a time, `every` so often, or by `cron` in a `zone`. Returns its name."""
         return await self._client.schedule(self.name, self._codec.encode(data), **when)
 
     async def unschedule(self, name: str) -> bool:
+        """Cancels a scheduled entry. Returns False if none has this name: it may have been appended."""
         return await self._client.unschedule(self.name, name)
 
-    def read(self, **options: Unpack[ReadOptions]) -> Entries[TypedEntry[_T]]:
-        return Entries(self._client._transport, read_cursor(self.name, **options), self._codec.entry)
+    def read(self, *, on_invalid: OnInvalid | None = None, **options: Unpack[ReadOptions]) -> Entries[TypedEntry[_T]]:
+        """The stored entries, with the options of `Client.read`.
+
+        `on_invalid` gets the error of each entry that doesn't fit the type, and the loop then goes on without that entry.
+        """
+        return Entries(self._client._transport, read_cursor(self.name, self._codec.field, **options), self._codec.entry, on_invalid)
 
     async def last(self) -> TypedEntry[_T] | None:
+        """The newest entry; None if the stream has none."""
         entry = await self._client.last(self.name)
         return self._codec.entry(entry) if entry else None
 
-    def follow(self, **options: Unpack[FollowOptions]) -> Entries[TypedEntry[_T]]:
-        return Entries(self._client._transport, follow_cursor(self.name, **options), self._codec.entry)
+    def follow(self, *, on_invalid: OnInvalid | None = None, **options: Unpack[FollowOptions]) -> Entries[TypedEntry[_T]]:
+        """As `read`, but it waits for further entries, with the options of `Client.follow`.
+
+        `until={"done": True}` ends it after the first entry whose member has that value.
+        """
+        return Entries(self._client._transport, follow_cursor(self.name, self._codec.field, **options), self._codec.entry, on_invalid)
 
     def group(self, name: str) -> Group[TypedJob[_T]]:
+        """A consumer group whose jobs have `data`. It need not exist yet."""
         return Group(self._client._transport, self.name, name, self._codec.job, self._client._tracing)

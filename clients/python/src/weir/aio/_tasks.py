@@ -29,10 +29,10 @@ async def result_of(operation: Awaitable[_T]) -> _T:
     """For a call that was cancelled, grpcio raises `CancelledError` in a task that nobody has cancelled."""
     task = asyncio.current_task()
     assert task
-    cancellations_count = task.cancelling()
     try:
         return await operation
     except asyncio.CancelledError:
-        if task.cancelling() > cancellations_count:
+        # The cancellation may be older than this wait: Ctrl-C cancels the main task while that works.
+        if task.cancelling():
             raise
         raise Error("the call has ended without an answer") from None

@@ -10,9 +10,11 @@ import grpc
 from .._append_queue import Batch
 from .._appender import Appender
 from .._nodes import Call, Calls, Nodes, Send, Step
+from .._process import prepare_for_async_grpc
 from .._settings import Settings
 from .._steps import drive_async
 from ._gate import Gate
+from ._poller import starting_poller
 from ._tasks import finish_in_background, result_of
 
 _T = TypeVar("_T")
@@ -28,6 +30,7 @@ class Transport:
 
     @property
     def session(self) -> "Session":
+        prepare_for_async_grpc()
         loop = asyncio.get_running_loop()
         if not self._session or self._session.loop is not loop:
             if self._session and self._session.loop.is_running():
@@ -48,7 +51,8 @@ class Session:
     """All that belongs to one event loop."""
 
     def __init__(self, nodes: Nodes, loop: asyncio.AbstractEventLoop) -> None:
-        nodes.connect()
+        with starting_poller():
+            nodes.connect()
         self.nodes = nodes
         self.loop = loop
         self.unary_calls = Gate(nodes.timeout)

@@ -12,7 +12,11 @@ from ._transport import Transport
 
 
 class Worker:
-    """As `weir.Worker`. Deliveries are extended on the event loop, so no handler may block it."""
+    """Runs a handler for each entry of a group, from `Group.worker`.
+
+    A return acknowledges the entry, and an exception is the reason for a retry. Deliveries are extended on the event loop, so no
+    handler may block it. The worker waits out any outage of the cluster.
+    """
 
     def __init__(self, transport: Transport, plan: WorkerPlan) -> None:
         if not plan.is_async:

@@ -1,0 +1,78 @@
+"""Compares the data of an append with what its entry reads back as, and says what to change if they differ."""
+
+import dataclasses
+from collections.abc import Mapping
+from datetime import datetime
+from enum import Enum
+from typing import Any
+
+_TAG_ADVICE = 'give each class of the union a tag, such as `kind: Literal["paid"] = "paid"`'
+
+
+class _Missing:
+    def __repr__(self) -> str:
+        return "missing"
+
+
+_MISSING = _Missing()
+
+
+def difference_of(written: Any, read: Any, path: tuple[object, ...] = ()) -> str | None:  # noqa: ANN401
+    """Unlike `==`, it ignores cached and private attributes, and tells the members of two enums apart."""
+    written_parts = _parts_of(written)
+    read_parts = _parts_of(read)
+    if written_parts is None or read_parts is None:
+        return None if _are_equal(written, read) else _describe(path, f"{read!r:.80}", f"{written!r:.80}", _advice_for(written, read))
+    if _kind_of(written) is not _kind_of(read):
+        is_variant = _is_record(written) and _is_record(read) and not isinstance(written, type(read))
+        advice = _TAG_ADVICE if is_variant else "declare the type that the value has"
+        return _describe(path, type(read).__name__, type(written).__name__, advice)
+    for key in {**written_parts, **read_parts}:
+        if difference := difference_of(written_parts.get(key, _MISSING), read_parts.get(key, _MISSING), (*path, key)):
+            return difference
+    return None
+
+
+def _is_record(value: object) -> bool:
+    return not isinstance(value, type) and (dataclasses.is_dataclass(value) or hasattr(value, "model_extra"))
+
+
+def _parts_of(value: Any) -> Mapping[Any, object] | None:  # noqa: ANN401
+    """None for a value that has no members or items."""
+    if isinstance(value, Mapping):
+        return value
+    if isinstance(value, list | tuple):
+        return dict(enumerate(value))
+    if not _is_record(value):
+        return None
+    if dataclasses.is_dataclass(value):
+        return {it.name: getattr(value, it.name) for it in dataclasses.fields(value)}
+    return {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
+
+
+def _kind_of(value: object) -> type:
+    """A generic model is the same with and without its parameters, as it is for `==`."""
+    generic: type | None = getattr(value, "__pydantic_generic_metadata__", {}).get("origin")
+    return generic or next((it for it in (Mapping, list, tuple) if isinstance(value, it)), type(value))
+
+
+def _are_equal(written: object, read: object) -> bool:
+    if isinstance(written, Enum) and isinstance(read, Enum):
+        return written is read
+    # For `==`, a time in the hour that its zone repeats equals no time of another zone.
+    if isinstance(written, datetime) and isinstance(read, datetime) and written.isoformat() == read.isoformat():
+        return True
+    return written == read
+
+
+def _advice_for(written: object, read: object) -> str:
+    if written is None:
+        return "None is not stored, so make it the member's default"
+    if type(written) is not type(read):
+        return "give the member one type, and a value of that type"
+    return "the model must write the member in the form in which it reads it"
+
+
+def _describe(path: tuple[object, ...], read: str, written: str, advice: str) -> str:
+    subject = f"the member {'.'.join(map(str, path))!r}" if path else "the data"
+    return f"{subject} would read back as {read}, not as {written}; {advice}"

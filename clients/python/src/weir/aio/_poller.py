@@ -1,0 +1,25 @@
+"""The one thread on which grpcio polls for all its asyncio channels. A forked child lacks that thread.
+
+The thread leaves a pointer to its stack in grpcio, and unlike the blocking client's threads it can't be parked for a fork. In a
+child, grpcio ends the inherited calls and follows that pointer, so the stack must stay as it was.
+"""
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+# In a child, libc gives the stacks of the parent's threads to new threads, unless they are too small. The default is at least 2 MiB.
+_STACK_BYTES = 1 << 20
+
+_starting = threading.Lock()
+
+
+@contextmanager
+def starting_poller() -> Iterator[None]:
+    """For code that opens channels. grpcio starts the thread with its first one."""
+    with _starting:
+        usual_bytes = threading.stack_size(_STACK_BYTES)
+        try:
+            yield
+        finally:
+            threading.stack_size(usual_bytes)
