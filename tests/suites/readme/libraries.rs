@@ -3,6 +3,7 @@
 
 mod defaults;
 mod log;
+mod payloads;
 mod producers;
 
 use std::fs;
@@ -262,7 +263,8 @@ fn run_tests(mut command: Command, library: &str, language: &str, guide_test: &s
         let file = format!("{folder}/{}", file.unwrap().file_name().display());
         if file.ends_with(".py") || file.ends_with(".cjs") {
             copy(&file);
-            command.arg(file);
+            // Other files only serve the tests.
+            command.args(Some(file).filter(|it| it.contains("/test_") || it.contains(".test.")));
         }
     }
     command.current_dir(&printed.dir).env("TMPDIR", temporary.path());
