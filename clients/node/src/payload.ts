@@ -26,9 +26,14 @@ export function encode<Input, Output>(schema: Schema<Input, Output>, input: Inpu
   const path = differenceOf({ ...data }, { ...readBack });
   if (!path) return fields;
   const [wrong, right] = [readBack, data].map((it) => valueAt(it, path));
-  const advice = right === null ? "null is not stored, so the member must be nullable, and neither optional nor have a default" : "give the member one type that JSON can write";
   const [wrongText, rightText] = [wrong, right].map((it) => inspect(it).slice(0, 80));
-  throw new InvalidPayload(`the member "${path.join(".")}" would read back as ${wrongText}, not as ${rightText}; ${advice}`);
+  throw new InvalidPayload(`the member "${path.join(".")}" would read back as ${wrongText}, not as ${rightText}; ${adviceFor(right, wrong)}`);
+}
+
+function adviceFor(written: unknown, read: unknown): string {
+  if (written === null) return "null is not stored, so the member must be nullable, and neither optional nor have a default";
+  const isOfSameType = typeof written === typeof read && typeof read !== "object";
+  return isOfSameType ? "a transform runs again at each read, so it must leave its own result as it is" : "give the member one type that JSON can write";
 }
 
 export function decode<Output>(schema: Schema<unknown, Output>, entry: Entry): Output {

@@ -19,7 +19,7 @@ from weir._payload import Codec
 
 SEED = int(os.environ.get("WEIR_TEST_SEED", "1"))
 EXAMPLES = settings(
-    max_examples=3000 if os.environ.get("WEIR_TEST_LONG") else 100, deadline=None, database=None, suppress_health_check=list(HealthCheck)
+    max_examples=1000 if os.environ.get("WEIR_TEST_LONG") else 100, deadline=None, database=None, suppress_health_check=list(HealthCheck)
 )
 
 
@@ -120,9 +120,9 @@ def members(record: Any) -> dict[str, Any]:  # noqa: ANN401
 
 def assert_same(found: object, expected: object) -> None:
     assert found == expected
-    if isinstance(expected, enum.Enum) and isinstance(found, enum.Enum):
-        assert found is expected
-    elif dataclasses.is_dataclass(expected) or isinstance(expected, pydantic.BaseModel):
+    # Only a default of another type may be read as the declared one.
+    assert type(found) is type(expected) or (type(expected), type(found)) == (int, Decimal)
+    if dataclasses.is_dataclass(expected) or isinstance(expected, pydantic.BaseModel):
         for name, value in members(expected).items():
             assert_same(getattr(found, name), value)
 

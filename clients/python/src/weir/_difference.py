@@ -1,6 +1,7 @@
 """Compares the data of an append with what its entry reads back as, and says what to change if they differ."""
 
 import dataclasses
+import re
 from collections.abc import Mapping
 from datetime import datetime
 from enum import Enum
@@ -17,18 +18,24 @@ class _Missing:
 _MISSING = _Missing()
 
 
-def difference_of(written: Any, read: Any, path: tuple[object, ...] = ()) -> str | None:  # noqa: ANN401
-    """Unlike `==`, it ignores cached and private attributes, and tells the members of two enums apart."""
+def difference_of(written: Any, read: Any, path: tuple[object, ...] = (), declared: object = None) -> str | None:  # noqa: ANN401
+    """Unlike `==`, it ignores cached and private attributes, and tells the variants of a union apart.
+
+    `declared` is the annotation of the innermost member on the path.
+    """
     written_parts = _parts_of(written)
     read_parts = _parts_of(read)
     if written_parts is None or read_parts is None:
-        return None if _are_equal(written, read) else _describe(path, f"{read!r:.80}", f"{written!r:.80}", _advice_for(written, read))
+        if _are_equal(written, read) and not _is_other_variant(written, read, declared):
+            return None
+        return _describe(path, f"{read!r:.80}", f"{written!r:.80}", _advice_for(written, read))
     if _kind_of(written) is not _kind_of(read):
         is_variant = _is_record(written) and _is_record(read) and not isinstance(written, type(read))
         advice = _TAG_ADVICE if is_variant else "declare the type that the value has"
         return _describe(path, type(read).__name__, type(written).__name__, advice)
     for key in {**written_parts, **read_parts}:
-        if difference := difference_of(written_parts.get(key, _MISSING), read_parts.get(key, _MISSING), (*path, key)):
+        annotation = _annotation_of(written, key) if _is_record(written) else declared
+        if difference := difference_of(written_parts.get(key, _MISSING), read_parts.get(key, _MISSING), (*path, key), annotation):
             return difference
     return None
 
@@ -48,6 +55,22 @@ def _parts_of(value: Any) -> Mapping[Any, object] | None:  # noqa: ANN401
     if dataclasses.is_dataclass(value):
         return {it.name: getattr(value, it.name) for it in dataclasses.fields(value)}
     return {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
+
+
+def _annotation_of(record: Any, name: str) -> object:  # noqa: ANN401
+    """None for a model that turns the members of enums into their values."""
+    if dataclasses.is_dataclass(record):
+        return record.__dataclass_fields__[name].type
+    member = type(record).model_fields.get(name)
+    return member.annotation if member and not record.model_config.get("use_enum_values") else None
+
+
+def _is_other_variant(written: object, read: object, declared: object) -> bool:
+    """`Color.RED` equals `"red"`. That is enough for a member of the type `str`, but not for one of `Color | str`."""
+    if type(written) in (type(read), bool, int, float, str):
+        return False
+    # An annotation may be text, so only its text can be searched.
+    return type(written).__name__ in re.findall(r"\w+", str(declared))
 
 
 def _kind_of(value: object) -> type:
