@@ -10,7 +10,7 @@
 //! | in the store | only named |
 //! | about to be removed from the store by a checkpoint | fetched before that, and held |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use base::Incarnation;
@@ -27,15 +27,15 @@ pub(super) type CommandId = (Origin, u64);
 const RECORD_BYTES: usize = 160;
 
 pub(super) struct Originals {
-    by_command: BTreeMap<CommandId, Original>,
-    /// The commands by [`Original::age`].
-    by_age: BTreeMap<u64, CommandId>,
+    /// Sorted by sequence number, and never empty. Nearly all come at the back, and leave at the front.
+    by_origin: BTreeMap<Origin, VecDeque<Original>>,
     age_next: u64,
     blocks: BTreeMap<BlockKey, NamedBlock>,
     memory: OriginalsMemory,
 }
 
 struct Original {
+    sequence: u64,
     /// The originals with the lowest numbers are the oldest.
     age: u64,
     places: Places,
@@ -62,17 +62,21 @@ impl NamedBlock {
 
 impl Originals {
     pub(super) fn new(memory: OriginalsMemory) -> Self {
-        Self {
-            by_command: BTreeMap::new(),
-            by_age: BTreeMap::new(),
-            age_next: 0,
-            blocks: BTreeMap::new(),
-            memory,
-        }
+        Self { by_origin: BTreeMap::new(), age_next: 0, blocks: BTreeMap::new(), memory }
     }
 
     pub(super) fn contains(&self, command: CommandId) -> bool {
-        self.by_command.contains_key(&command)
+        self.get(command).is_some()
+    }
+
+    fn get(&self, (origin, sequence): CommandId) -> Option<&Original> {
+        let originals = self.by_origin.get(&origin)?;
+        originals.get(position_of(originals, sequence)?)
+    }
+
+    fn get_mut(&mut self, (origin, sequence): CommandId) -> Option<&mut Original> {
+        let originals = self.by_origin.get_mut(&origin)?;
+        originals.get_mut(position_of(originals, sequence)?)
     }
 
     /// Notes where the entries of a command's reply are. The command must have no original yet.
@@ -84,21 +88,22 @@ impl Originals {
         }
         let bytes = RECORD_BYTES * (1 + places.blocks().count()) + places.memory_bytes();
         self.memory.add(bytes);
-        self.by_age.insert(self.age_next, command);
-        self.by_command
-            .insert(command, Original { age: self.age_next, places, reply: None, bytes });
+        let (origin, sequence) = command;
+        let originals = self.by_origin.entry(origin).or_default();
+        let at = originals.partition_point(|it| it.sequence < sequence);
+        originals.insert(at, Original { sequence, age: self.age_next, places, reply: None, bytes });
         self.age_next += 1;
         self.shrink();
     }
 
     /// The copy that [`Originals::copy_reply`] has made.
     pub(super) fn copy_of(&self, command: CommandId) -> Option<&Reply<EntryRef>> {
-        self.by_command.get(&command)?.reply.as_ref()
+        self.get(command)?.reply.as_ref()
     }
 
     /// Gives an original a copy of its kept reply, unless it has one.
     pub(super) fn copy_reply(&mut self, command: CommandId, reply: Reply<EntryRef>) {
-        if let Some(original) = self.by_command.get_mut(&command).filter(|it| it.reply.is_none()) {
+        if let Some(original) = self.get_mut(command).filter(|it| it.reply.is_none()) {
             let bytes = reply.kept_bytes();
             original.reply = Some(reply);
             original.bytes += bytes;
@@ -115,24 +120,27 @@ impl Originals {
         fetch: impl Fn(BlockKey) -> Option<Arc<Block>>,
     ) -> Option<Reply<Entry>> {
         let block = |key| self.blocks.get(&key)?.held.clone().or_else(|| fetch(key));
-        self.by_command.get(&command)?.places.resolve(&block, reply).ok()
+        self.get(command)?.places.resolve(&block, reply).ok()
     }
 
     /// Forgets the originals that a gateway no longer needs: those below `lowest_unanswered` that are not `awaited`,
     /// and those of its earlier incarnations.
     pub(super) fn forget_below(&mut self, origin: Origin, lowest_unanswered: u64, awaited: &[u64]) {
-        let first = (Origin { incarnation: Incarnation::default(), ..origin }, 0);
-        let below = self.by_command.range(first..(origin, lowest_unanswered)).map(|(it, _)| *it);
-        let is_awaited =
-            |(of, sequence): &CommandId| *of == origin && awaited.binary_search(sequence).is_ok();
-        for command in Vec::from_iter(below.filter(|it| !is_awaited(it))) {
+        let first = Origin { incarnation: Incarnation::default(), ..origin };
+        let earlier =
+            self.by_origin.range(first..origin).flat_map(|(of, all)| commands_of(*of, all));
+        let own = self.by_origin.get(&origin).into_iter().flat_map(|all| commands_of(origin, all));
+        let answered = own
+            .take_while(|(_, sequence)| *sequence < lowest_unanswered)
+            .filter(|(_, sequence)| awaited.binary_search(sequence).is_err());
+        for command in Vec::from_iter(earlier.chain(answered)) {
             self.forget(command);
         }
     }
 
     pub(super) fn forget_all(&mut self) {
-        while let Some((_, command)) = self.by_age.first_key_value() {
-            self.forget(*command);
+        for original in std::mem::take(&mut self.by_origin).into_values().flatten() {
+            self.free(&original);
         }
     }
 
@@ -189,14 +197,27 @@ impl Originals {
     /// originals are never asked for, so copies stay up to twice the budget.
     fn next_to_forget(&self) -> Option<CommandId> {
         let spares_copies = !self.memory.is_exceeded(2);
-        let is_spared = |command| spares_copies && self.copy_of(command).is_some();
-        let mut older = self.by_age.values().copied().take(self.by_age.len().saturating_sub(1));
-        older.find(|command| !is_spared(*command))
+        let is_spared =
+            |it: &Original| it.age + 1 == self.age_next || spares_copies && it.reply.is_some();
+        let firsts = self.by_origin.iter().filter_map(|(origin, originals)| {
+            Some((*origin, originals.iter().find(|it| !is_spared(it))?))
+        });
+        firsts.min_by_key(|(_, it)| it.age).map(|(origin, it)| (origin, it.sequence))
     }
 
-    fn forget(&mut self, command: CommandId) {
-        let Some(original) = self.by_command.remove(&command) else { return };
-        self.by_age.remove(&original.age);
+    fn forget(&mut self, (origin, sequence): CommandId) {
+        let Some(originals) = self.by_origin.get_mut(&origin) else { return };
+        let removed = position_of(originals, sequence).and_then(|at| originals.remove(at));
+        if originals.is_empty() {
+            self.by_origin.remove(&origin);
+        }
+        if let Some(original) = removed {
+            self.free(&original);
+        }
+    }
+
+    /// Frees the memory and the blocks of an original that was removed.
+    fn free(&mut self, original: &Original) {
         self.memory.subtract(original.bytes);
         for key in original.places.blocks() {
             let named = self.blocks.get_mut(&key).expect("`add` has counted it");
@@ -207,4 +228,12 @@ impl Originals {
             }
         }
     }
+}
+
+fn position_of(originals: &VecDeque<Original>, sequence: u64) -> Option<usize> {
+    originals.binary_search_by_key(&sequence, |it| it.sequence).ok()
+}
+
+fn commands_of(origin: Origin, originals: &VecDeque<Original>) -> impl Iterator<Item = CommandId> {
+    originals.iter().map(move |it| (origin, it.sequence))
 }
