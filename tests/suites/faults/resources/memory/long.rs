@@ -6,7 +6,6 @@ mod unknown_sizes;
 
 use std::ops::Range;
 
-use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::patience::HANG_LIMIT;
 
@@ -35,12 +34,14 @@ fn check_peaks(cluster: &Cluster, when: &str) {
     assert!(peaks.iter().all(|mib| *mib < LIMIT_BYTES >> 20));
 }
 
-/// Adds pending entries to the queue until the state of the client's node takes this percentage of its limit.
-fn hoard_up_to(client: &mut Client, percent: u64) {
-    let wanted_bytes = info(client, "state_memory_limit") * percent / 100;
+/// Adds pending entries to a new queue until the state of the fullest node takes this percentage of its limit.
+fn hoard_up_to(cluster: &Cluster, percent: u64) {
+    let mut clients = Vec::from_iter((0..cluster.nodes.len()).map(|index| cluster.client(index)));
+    create_queue(&mut clients[0]);
+    let wanted_bytes = info(&mut clients[0], "state_memory_limit") * percent / 100;
     let mut round = 0;
-    while info(client, "state_memory") < wanted_bytes {
-        client.ask_all(hoard(round)).unwrap();
+    while clients.iter_mut().all(|client| info(client, "state_memory") < wanted_bytes) {
+        clients[0].ask_all(hoard(round)).unwrap();
         round += 1;
     }
 }

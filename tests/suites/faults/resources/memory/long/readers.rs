@@ -17,7 +17,7 @@ use weir_client::{ConsumerOptions, Entry, EntryId, Range};
 use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
-use super::{LIMIT_BYTES, check_peaks, create_queue, hoard_up_to, limited_to};
+use super::{LIMIT_BYTES, check_peaks, hoard_up_to, limited_to};
 
 const CROWD: usize = 1000;
 
@@ -164,8 +164,6 @@ fn fill(client: &mut Client, shape: &Shape) {
     client.ask("XREADGROUP GROUP held c COUNT 5000 STREAMS s >");
     client.ask_all((0..100).map(|field| format!("HSET hash {field} {field:010000}"))).unwrap();
     client.ask(&format!("SET string {}", "x".repeat(1_000_000)));
-    create_queue(client);
-    hoard_up_to(client, 70);
 }
 
 fn assert_that_small_requests_are_served(node: &Node) {
@@ -214,6 +212,7 @@ fn read_in_every_way(shape: &Shape) {
     descriptors::allow(4 * CROWD as u64).unwrap();
     let cluster = Cluster::start(&limited_to(LIMIT_BYTES)).unwrap();
     fill(&mut cluster.client(0), shape);
+    hoard_up_to(&cluster, 70);
     for read in READS {
         for pace in PACES {
             run_readers(&cluster, shape, read, 1, pace);

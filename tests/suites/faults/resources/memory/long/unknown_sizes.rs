@@ -11,7 +11,7 @@ use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::patience::HANG_LIMIT;
 
-use super::{LIMIT_BYTES, check_peaks, create_queue, hoard, hoard_up_to, info, limited_to};
+use super::{LIMIT_BYTES, check_peaks, hoard_up_to, limited_to};
 
 const ROUNDS: usize = 5;
 
@@ -24,8 +24,7 @@ fn with_hash(fields_count: usize) -> Cluster {
     for field in 0..fields_count {
         client.ask(&format!("HSET hash {field} {value}"));
     }
-    create_queue(&mut client);
-    hoard_up_to(&mut client, 50);
+    hoard_up_to(&cluster, 50);
     cluster
 }
 
@@ -106,11 +105,7 @@ fn groups_that_read_through_nodes_without_the_shard_end_no_node() {
     let options = Options { nodes: 5, forming: 5, shards: 5, ..limited_to(LIMIT_BYTES) };
     let cluster = Cluster::start(&options).unwrap();
     let mut client = cluster.client(0);
-    // Only the nodes with the queue's shard count its memory.
-    create_queue(&mut client);
-    client.ask_all(hoard(0)).unwrap();
-    let holder = (0..5).max_by_key(|index| info(&mut cluster.client(*index), "state_memory"));
-    hoard_up_to(&mut cluster.client(holder.unwrap()), 50);
+    hoard_up_to(&cluster, 50);
     let value = "x".repeat(100_000);
     client.ask_all((0..ENTRIES).map(|_| format!("XADD s * f {value}"))).unwrap();
     client.ask_all((0..GROUPS).map(|group| format!("XGROUP CREATE s {group} 0"))).unwrap();
