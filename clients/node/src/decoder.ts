@@ -5,7 +5,7 @@
 // doesn't depend on the reading.
 
 import { types } from "node:util";
-import { type Choices, Draft, keyOf, type Place } from "./readings";
+import { type Choice, type Choices, Draft, keyOf, type Place } from "./readings";
 import { complaintsOf, type Issue, pathOf, type Schema, type Validated, validate } from "./schema";
 import { ValueType } from "./value-type";
 import { differenceOf, isContainer, valueAt } from "./values";
@@ -20,8 +20,6 @@ interface Accepted<Output> {
   readonly draft: Draft;
   readonly value: Output;
 }
-
-type Change = Pick<Place, "path" | "chosen">;
 
 export class Decoder<Output> {
   readonly #type: ValueType;
@@ -46,13 +44,13 @@ export class Decoder<Output> {
   }
 
   #findAccepted(): Accepted<Output> | { issues: Issue[] } {
-    const untried = new Map<string, Iterator<Change[], undefined>>();
+    const untried = new Map<string, Iterator<Choice[], undefined>>();
     const reasons = new Map<string, Issue>();
     let draft = new Draft(this.fields, this.#type, new Map());
     let validated = validate(this.schema, draft.data);
     for (let attempts = 1; validated.issues; attempts++) {
       const issues = new Map(Array.from(validated.issues, (issue) => [keyOf(pathOf(issue)), issue]));
-      const changes: Change[] = [];
+      const changes: Choice[] = [];
       for (const [key, issue] of issues) {
         // A complaint about the type may only concern a wrong reading.
         if (!reasons.has(key) || !isAboutType(issue)) reasons.set(key, issue);
@@ -76,7 +74,7 @@ export class Decoder<Output> {
     });
   }
 
-  #draftWith(choices: Choices, changes: Change[]): Draft {
+  #draftWith(choices: Choices, changes: Choice[]): Draft {
     return new Draft(this.fields, this.#type, new Map([...choices, ...changes.map((it) => [keyOf(it.path), it] as const)]));
   }
 
@@ -95,7 +93,7 @@ function isAboutType(issue: Issue): boolean {
 }
 
 /** The other readings of the values that an issue concerns, in each combination. Missing members become null together. */
-function* changesFor(issue: Issue, draft: Draft): Generator<Change[], undefined> {
+function* changesFor(issue: Issue, draft: Draft): Generator<Choice[], undefined> {
   const places = [...new Set(complaintsOf(issue).flatMap(({ path }) => draft.placeAt(path) ?? []))];
   const missing = places.filter((it) => it.readings[0] === undefined);
   const present = places.filter((it) => it.readings[0] !== undefined).slice(0, COMBINED_MAX);
@@ -123,7 +121,9 @@ function groupsOf(places: Place[]): Place[][] {
   const groups = new Map<string, Place[]>();
   for (const place of places) {
     const key = keyOf([...place.path.map((it) => (typeof it === "number" ? 0 : it)), typeof place.readings[0], place.chosen]);
-    if (!groups.get(key)?.push(place)) groups.set(key, [place]);
+    const group = groups.get(key) ?? [];
+    group.push(place);
+    groups.set(key, group);
   }
   return [...groups.values()];
 }
@@ -137,7 +137,7 @@ function isKept(place: Place | undefined, { value }: Accepted<unknown>): boolean
   return reading === undefined || isDropped || (isContainer(reading) ? typeof result === "object" : !differenceOf(reading, result));
 }
 
-/** Why the result for values that the schema changes in each reading can't be trusted. */
+/** For values that the schema changes in every reading: an issue for each one whose result may be wrong. */
 function doubtsOf(group: Place[], accepted: Accepted<unknown>, others: Accepted<unknown>[]): Issue[] {
   return group.flatMap(({ path, readings, chosen, isTypeKnown }) => {
     const result = valueAt(accepted.value, path);

@@ -102,8 +102,9 @@ function requestOf(options: ReadOptions): { after: EntryId__Output | null; filte
 
 export function fieldText(option: string, field: FieldFilter, storedAs: StoredAs = bytesOf): string {
   if (typeof field !== "object" || field === null) return text(option, field);
-  const [[name = "=", value] = [], ...others] = Object.entries(field);
-  if (others.length > 0 || name.includes("=") || value === null || value === undefined) {
+  const pairs = Object.entries(field);
+  const [name = "", value] = pairs[0] ?? [];
+  if (pairs.length !== 1 || name.includes("=") || value === null || value === undefined) {
     throw new TypeError(`${option} takes one field, such as { done: true }; its name can't have "=", and its value can't be null`);
   }
   return `${name}=${new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(storedAs(name, value))}`;

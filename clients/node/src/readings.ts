@@ -18,8 +18,11 @@ export interface Place {
   readonly isTypeKnown: boolean;
 }
 
-/** The readings that differ from the first, by `keyOf` their paths. */
-export type Choices = ReadonlyMap<string, Pick<Place, "path" | "chosen">>;
+/** The reading to take for one value. */
+export type Choice = Pick<Place, "path" | "chosen">;
+
+/** The key of each choice is `keyOf` its path. A value without a choice takes its first reading. */
+export type Choices = ReadonlyMap<string, Choice>;
 
 export function keyOf(path: Path): string {
   return JSON.stringify(path);

@@ -48,7 +48,7 @@ export function complaintsOf(issue: Issue, path = pathOf(issue)): Complaint[] {
   const inner = errors?.flat() ?? unionErrors?.flatMap((it) => it.issues) ?? issues ?? [];
   if (inner.length === 0) return [{ message: issue.message, path }];
   // Zod 3 and ArkType give the whole path, and the others only what follows the union's.
-  const isWhole = unionErrors !== undefined || "expected" in issue && errors !== undefined;
+  const isWhole = unionErrors !== undefined || ("expected" in issue && errors !== undefined);
   return inner.flatMap((it) => complaintsOf(it, isWhole ? pathOf(it) : [...path, ...pathOf(it)]));
 }
 

@@ -74,8 +74,8 @@ export class ValueType {
   }
 
   /**
-   * The members that the schema has dropped, because an earlier variant of a union has accepted their object, and the required
-   * ones that it has made of `undefined`, as zod 3 does with `coerce`.
+   * Finds two kinds of members that validation has altered. A member is dropped if an earlier variant of a union accepts its object.
+   * A required member is made up if the schema coerces `undefined`, as zod 3 does.
    */
   alteredMembers(input: unknown, output: unknown, path: Path = []): Complaint[] {
     if (!this.isKnown || !isContainer(input) || !isContainer(output)) return [];
@@ -104,6 +104,7 @@ export class ValueType {
     return this.#derive(`variants ${objects.map((it) => this.#objects.indexOf(it))}`, () => objects);
   }
 
+  /** Scores the only variant of this type. Matching tags count most, then the required members, then the number of known ones. */
   #likeness(members: Members): number {
     const [variant = {}] = this.#objects;
     const known = Object.keys(members).filter((name) => declares(variant, name));
@@ -112,10 +113,10 @@ export class ValueType {
     return Number(hasTags) * 2 ** 40 + Number(isComplete) * 2 ** 20 + known.length;
   }
 
-  /** False if the type has a few values, and none is written as this one. */
+  /** False if the type consists of literals, and the value is none of them. */
   #mayEqual(value: unknown): boolean {
     const literals = this.variants.map(literalsOf);
-    if (literals.includes(undefined) || (value ?? undefined) === undefined) return true;
+    if (literals.includes(undefined) || value === null || value === undefined) return true;
     return !isContainer(value) && literals.flat().some((it) => String(it) === String(value));
   }
 

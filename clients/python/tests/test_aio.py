@@ -159,14 +159,14 @@ def test_a_loop_that_is_left_or_cancelled_ends_its_call(weir_server: Server, wei
     asyncio.run(main(leaves=False))
 
 
-@pytest.mark.parametrize("then_appends", [False, True])
-def test_ctrl_c_arrives_while_the_body_of_a_loop_works(weir_server: Server, weir_client: weir.Client, then_appends: bool) -> None:
+@pytest.mark.parametrize("then_makes_call", [False, True])
+def test_ctrl_c_arrives_while_the_body_of_a_loop_works(weir_server: Server, weir_client: weir.Client, then_makes_call: bool) -> None:
     async def main() -> None:
         client = weir.aio.Client(weir_server.grpc)
         async for entry in client.follow("s", after="0"):
             seen.append(entry)
             signal.raise_signal(signal.SIGINT)
-            if then_appends:
+            if then_makes_call:
                 await client.delete("other")
 
     seen = []

@@ -3,8 +3,8 @@
 A redelivered job gets a batch of its own, so that it cannot make other jobs fail. After a failure the handler gets single
 jobs, ever more rarely, until one succeeds. So an outage of its database uses up the deliveries of few jobs.
 
-Bad jobs must not look like an outage. So these probes are spread over the waiting jobs, and after a success as many redelivered
-jobs as a batch has may fail without a pause. An outage thus costs them no more deliveries than a failed batch does.
+Bad jobs must not look like an outage, so these single jobs, the probes, are spread over the waiting ones. After a success, up to
+`size` redelivered jobs may fail without a pause. An outage then uses up no more deliveries than one failed batch does.
 """
 
 import math

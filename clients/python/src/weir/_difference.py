@@ -29,12 +29,13 @@ def difference_of(written: Any, read: Any, path: tuple[object, ...] = (), declar
         if _are_equal(written, read) and not _is_other_variant(written, read, declared):
             return None
         return _describe(path, f"{read!r:.80}", f"{written!r:.80}", _advice_for(written, read))
+    is_record = _is_record(written)
     if _kind_of(written) is not _kind_of(read):
-        is_variant = _is_record(written) and _is_record(read) and not isinstance(written, type(read))
+        is_variant = is_record and _is_record(read) and not isinstance(written, type(read))
         advice = _TAG_ADVICE if is_variant else "declare the type that the value has"
         return _describe(path, type(read).__name__, type(written).__name__, advice)
     for key in {**written_parts, **read_parts}:
-        annotation = _annotation_of(written, key) if _is_record(written) else declared
+        annotation = _annotation_of(written, key) if is_record else declared
         if difference := difference_of(written_parts.get(key, _MISSING), read_parts.get(key, _MISSING), (*path, key), annotation):
             return difference
     return None

@@ -32,7 +32,7 @@ class BaseEntries(ABC, Generic[EntryType]):
         """Cancels the call, and starts no other."""
 
     def _begin_loop(self) -> None:
-        """A second loop would end at once, as if the entries had."""
+        """Refuses a second loop after an unfinished one. It would end at once, and look like the end of the stream."""
         if self._is_unfinished:
             raise RuntimeError("these entries serve only one loop; to wait with a timeout, keep `aiter(entries)` and pass it to `anext`")
         self._is_unfinished = True
@@ -62,7 +62,7 @@ class AsyncLoop(AsyncIterator[EntryType]):
         self._has_ended = False
 
     def __del__(self) -> None:
-        """`break` tells an iterator nothing else."""
+        """Ends the call when a loop is left by `break`, which only drops the iterator."""
         self._end()
 
     async def aclose(self) -> None:

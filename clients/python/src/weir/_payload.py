@@ -115,7 +115,7 @@ class _Shape:
         self._is_open = bool(others)
         self._tags = {name: values for name, it in members.items() if (values := _literals_of(name, it, root))}
         self._nulls = {name: None for name in schema.get("required", ()) if type(None) in self.types.get(name, ())}
-        self._needed = set(schema.get("required", ())) & members.keys() - self._nulls.keys()
+        self._needed = (members.keys() - self._nulls.keys()) & set(schema.get("required", ()))
 
     def may_have(self, name: str) -> bool:
         return self._is_open or name in self.types
@@ -139,7 +139,7 @@ def _variants(schema: _Schema, root: _Schema) -> Iterator[_Schema]:
 
 
 def _literals_of(name: str, schema: _Schema, root: _Schema) -> set[bytes]:
-    """The fields of the few values that a member can have; none if it can have any."""
+    """The stored form of each value of a literal or an enum. Empty for a member of any other type."""
     literals = [[it["const"]] if "const" in it else it.get("enum") for it in _variants(schema, root)]
     return {bytes_of(name, value) for values in literals for value in values or ()} if all(literals) else set()
 

@@ -109,7 +109,7 @@ class Running:
 
     def __init__(self) -> None:
         self.errors: dict[AnyWorker, Exception] = {}
-        """Why each worker has ended that was not told to."""
+        """The error of each worker that has failed."""
 
     @property
     def is_healthy(self) -> bool:
@@ -118,8 +118,8 @@ class Running:
 
     def check(self) -> None:
         """Raises the error of the first worker that has ended with one."""
-        for error in self.errors.values():
-            raise error.with_traceback(None)
+        if self.errors:
+            raise next(iter(self.errors.values())).with_traceback(None)
 
     async def _run(self, worker: AnyWorker) -> None:
         try:

@@ -120,7 +120,7 @@ class Client:
     def follow(self, stream: str, **options: Unpack[FollowOptions]) -> Entries:
         """As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun.
 
-        It ends after the first entry with the field that `until` names, in a form of `having`. If the stream is deleted, expires or is
+        It ends after the first entry with the field that `until` names, written as for `having`. If the stream is deleted, expires or is
         restored to an earlier state, it logs a warning, or with `raise_if_lost` or `until` raises `PositionLost`.
 
         `on_caught_up` is called once the loop has received all entries that existed at its start, and `on_progress` with each id up to

@@ -33,7 +33,7 @@ class Entries(BaseEntries[EntryType]):
         super().__init__(cursor, convert, on_invalid)
         self._transport = transport
         self._node: Node | None = None
-        """That of the open call."""
+        """The node of the open call; None before the first call."""
         self._call: Any = None
         self._resources = ExitStack()
         self._is_closed = False
