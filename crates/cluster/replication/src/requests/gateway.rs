@@ -476,13 +476,13 @@ impl Gateway {
         let reply = match reply {
             RunReply::Given(reply) => reply,
             RunReply::Withheld { bytes } => {
-                if let Some(waiter) = write.settle() {
+                if let Some(waiter) = write.note_answered() {
                     self.begin_collection(number, bytes, waiter);
                 }
                 return true;
             }
             RunReply::Lost => {
-                if let Some(waiter) = write.settle() {
+                if let Some(waiter) = write.note_answered() {
                     waiter.send(Err(ProposeError::Unknown));
                 }
                 return true;
@@ -501,7 +501,7 @@ impl Gateway {
             write.send_state.refused();
             return true;
         }
-        if let Some(waiter) = write.settle() {
+        if let Some(waiter) = write.note_answered() {
             waiter.send(Ok(self.accept_reply(reply)));
         }
         true

@@ -161,8 +161,10 @@ impl Intake {
         command: &Command,
         answer: &mut ReplySender,
     ) -> Result<(), Outcome> {
-        let is_reserved = self.try_reserve(size, answer);
-        let (ReplySize::About(bytes), false) = (size, is_reserved) else { return Ok(()) };
+        if self.try_reserve(size, answer) {
+            return Ok(());
+        }
+        let ReplySize::About(bytes) = size else { return Ok(()) };
         if !self.can_hold(bytes) && command.has_indivisible_reply() {
             return Err(Ok(Reply::Refused(Refusal::ReadTooLarge)));
         }

@@ -126,10 +126,17 @@ impl OriginalsMemory {
         self.node.originals_bytes.fetch_sub(bytes, Relaxed);
     }
 
-    /// Whether the node has used more than `times` its budget, and this machine more than an equal share of that.
-    pub(super) fn is_exceeded(&self, times: u64) -> bool {
-        let budget =
-            usize::try_from(self.node.limit_bytes / ORIGINALS_PART * times).unwrap_or(usize::MAX);
+    pub(super) fn exceeds_budget(&self) -> bool {
+        self.exceeds(self.node.limit_bytes / ORIGINALS_PART)
+    }
+
+    pub(super) fn exceeds_twice_the_budget(&self) -> bool {
+        self.exceeds(self.node.limit_bytes / ORIGINALS_PART * 2)
+    }
+
+    /// Whether the node has used more than this, and this machine more than an equal share of it.
+    fn exceeds(&self, bytes: u64) -> bool {
+        let budget = usize::try_from(bytes).unwrap_or(usize::MAX);
         self.node.originals_bytes() > budget && self.bytes > budget / self.node.machines_count()
     }
 }

@@ -186,7 +186,7 @@ impl Originals {
 
     /// Forgets the oldest originals while the node's budget is exceeded.
     fn shrink(&mut self) {
-        while self.memory.is_exceeded(1)
+        while self.memory.exceeds_budget()
             && let Some(command) = self.next_to_forget()
         {
             self.forget(command);
@@ -196,7 +196,7 @@ impl Originals {
     /// The newest original stays, however large it is. A client waits for each copy of a reply, whereas most other
     /// originals are never asked for, so copies stay up to twice the budget.
     fn next_to_forget(&self) -> Option<CommandId> {
-        let spares_copies = !self.memory.is_exceeded(2);
+        let spares_copies = !self.memory.exceeds_twice_the_budget();
         let is_spared =
             |it: &Original| it.age + 1 == self.age_next || spares_copies && it.reply.is_some();
         let firsts = self.by_origin.iter().filter_map(|(origin, originals)| {

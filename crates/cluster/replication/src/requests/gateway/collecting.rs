@@ -24,7 +24,7 @@ impl Gateway {
             has_memory: waiter.room.tolerated_bytes() >= bytes as usize,
             waiter,
             deadline: now + TIMEOUTS_MAX * self.setup.timeout,
-            possible_at: now,
+            timeout_counts_from: now,
         })));
     }
 
@@ -34,7 +34,7 @@ impl Gateway {
             Collected::Ended(number) => return self.end_collection(number),
             Collected::NotYet(collection) => collection,
         };
-        let deadline = collection.deadline.min(collection.possible_at + self.setup.timeout);
+        let deadline = collection.deadline.min(collection.timeout_counts_from + self.setup.timeout);
         if now >= deadline || collection.waiter.is_closed() {
             collection.waiter.send(Err(ProposeError::Unknown));
             return self.end_collection(collection.request.sequence);

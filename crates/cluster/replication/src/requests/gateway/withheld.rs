@@ -92,8 +92,8 @@ pub(super) struct Collection {
     pub(super) has_memory: bool,
     /// When the client is told that the outcome is unknown, even if only memory is missing.
     pub(super) deadline: Instant,
-    /// The last time that only memory was missing.
-    pub(super) possible_at: Instant,
+    /// A wait for memory doesn't count against the request timeout, so this is the end of the last such wait.
+    pub(super) timeout_counts_from: Instant,
 }
 
 /// How a step of a collection has ended.
@@ -107,7 +107,7 @@ impl Collection {
     pub(super) async fn reserve(mut self: Box<Self>) -> Collected {
         let reserving = self.waiter.reserve_withheld(self.request.bytes as usize);
         self.has_memory = timeout_at(self.deadline, reserving).await.is_ok();
-        self.possible_at = Instant::now();
+        self.timeout_counts_from = Instant::now();
         Collected::NotYet(self)
     }
 
@@ -130,7 +130,7 @@ impl Collection {
     /// The leader has no memory to send the reply. It may in turn wait for a reply from this node, so a reservation that
     /// leaves no room for that is given up.
     fn note_leader_is_short(&mut self) {
-        self.possible_at = Instant::now();
+        self.timeout_counts_from = Instant::now();
         if self.waiter.room.leaves_no_room_for_peers() {
             self.waiter.room.release();
             self.has_memory = false;

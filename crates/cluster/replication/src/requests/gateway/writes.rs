@@ -31,7 +31,7 @@ pub(super) struct PendingWrite {
 
 impl PendingWrite {
     /// Notes that the shard has answered. Returns where the reply goes, unless the write has expired.
-    pub(super) fn settle(&mut self) -> Option<ReplySender> {
+    pub(super) fn note_answered(&mut self) -> Option<ReplySender> {
         self.answered = true;
         // This number is sent again if a lower one is still unanswered. It must do nothing then:
         // the command may have been answered without a log entry.
