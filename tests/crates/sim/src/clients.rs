@@ -25,7 +25,7 @@ macro_rules! request {
 
 mod atomic;
 mod collections;
-mod contents;
+pub(crate) mod contents;
 mod counter;
 mod groups;
 mod jobs;

@@ -5,6 +5,7 @@
 
 mod alone;
 mod archive;
+mod asking;
 mod clocks;
 mod costs;
 mod counts;

@@ -19,9 +19,10 @@ const THINK_MS_MAX: u64 = 400;
 const NEXT_ID: &str = "1-*";
 
 /// Does what the transaction does. The last item makes the reply so large that the leader withholds it.
-const SCRIPT: &str = "return { \
-    redis.call('XADD', KEYS[1], unpack(ARGV)), redis.call('XLEN', KEYS[1]), \
-    redis.call('XRANGE', KEYS[1], '-', '+'), string.rep('x', 300000) }";
+pub(crate) const SCRIPT: &str = "local filler = 'xxxxx' \
+    for _ = 1, 16 do filler = filler .. filler end \
+    return { redis.call('XADD', KEYS[1], unpack(ARGV)), redis.call('XLEN', KEYS[1]), \
+    redis.call('XRANGE', KEYS[1], '-', '+'), filler }";
 
 /// What a group of requests does. The reply to its last request counts.
 #[derive(Clone, Copy)]

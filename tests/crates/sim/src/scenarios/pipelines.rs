@@ -7,8 +7,9 @@ use futures::future::join_all;
 use shard_api::ClusterView;
 use tokio::time::Instant;
 
+use super::asking::requests_of;
 use super::scenario_with;
-use super::splits::{DEPARTS, MIDDLE, OLD, STAYS, one_shard, requests_of};
+use super::splits::{DEPARTS, MIDDLE, OLD, STAYS, one_shard};
 
 #[test]
 fn no_job_arrives_before_its_state_before_during_or_after_a_split() {

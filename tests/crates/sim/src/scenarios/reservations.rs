@@ -10,10 +10,10 @@ use shard_api::client_memory::SMALL_BYTES;
 use tokio::time::sleep;
 
 use super::scenario_with;
-use super::withheld_replies::{WHILE, with_spare_node};
+use super::withheld_replies::{BEYOND_HOLD_UP, with_node_without_shard};
 use crate::cluster::Cluster;
 
-/// Each case's reply is at least this large. Idle nodes send each other far less in a [`WHILE`].
+/// Each case's reply is at least this large. Idle nodes send each other far less in [`BEYOND_HOLD_UP`].
 const LARGE_BYTES: usize = 60_000;
 
 /// So many names make a large reply.
@@ -196,7 +196,7 @@ async fn check(cluster: &Cluster, storing: &[&str], form: &[String], node: NodeI
     let held = cluster.overdraw(full);
     let sent_before = cluster.net.bytes_sent();
     let asking = cluster.start_asking(node, form);
-    sleep(WHILE).await;
+    sleep(BEYOND_HOLD_UP).await;
     let sent_bytes = cluster.net.bytes_sent() - sent_before;
     assert!(sent_bytes < LARGE_BYTES as u64, "{case}: the nodes have sent {sent_bytes} bytes");
     let counted_bytes = cluster.node(full).client_memory().used_bytes() - held.bytes();
@@ -214,7 +214,7 @@ async fn check(cluster: &Cluster, storing: &[&str], form: &[String], node: NodeI
 
 #[test]
 fn each_command_has_a_case_or_returns_no_data() {
-    scenario_with(with_spare_node, async |cluster| {
+    scenario_with(with_node_without_shard, async |cluster| {
         let requests = CASES.iter().flat_map(|(_, requests)| *requests);
         let names = requests.map(|it| name_of(it)).chain(WITHOUT_DATA.split(' ').map(String::from));
         let known = BTreeSet::from_iter(names);
@@ -225,13 +225,16 @@ fn each_command_has_a_case_or_returns_no_data() {
 
 #[test]
 fn no_large_reply_is_sent_without_its_reservation() {
-    scenario_with(with_spare_node, async |cluster| {
-        let [leader, follower, spare] = cluster.roles().await;
+    scenario_with(with_node_without_shard, async |cluster| {
+        let [leader, follower, outsider] = cluster.roles().await;
         for (storing, requests) in CASES {
             for form in requests.iter().flat_map(|request| forms_of(request)) {
-                for (node, full) in
-                    [(leader, leader), (follower, follower), (spare, spare), (spare, leader)]
-                {
+                for (node, full) in [
+                    (leader, leader),
+                    (follower, follower),
+                    (outsider, outsider),
+                    (outsider, leader),
+                ] {
                     check(cluster, storing, &form, node, full).await;
                 }
             }

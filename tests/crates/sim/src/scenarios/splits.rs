@@ -1,6 +1,5 @@
 //! Shards that are split while they work.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId, SlotId, slot_of};
@@ -8,15 +7,12 @@ use futures::future::join_all;
 use resp::Value;
 use shard_api::{ClusterView, Management, SplitStage};
 use store::Store;
-use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::load::{KEYS, key};
 use super::{append, little_journal, scenario_with};
 use crate::cluster::Cluster;
-use crate::connection::Connection;
 use crate::options::Options;
-use crate::pipe::Delay;
 
 pub(super) const OLD: ShardId = ShardId(0);
 const NEW: ShardId = ShardId(1);
@@ -49,31 +45,6 @@ impl Cluster {
         };
         self.until("split", Duration::from_secs(60), is_done).await;
     }
-
-    pub(super) fn connect(&self, node: NodeId) -> Connection {
-        let delay: Delay = Arc::new(|| Duration::from_micros(200));
-        Connection::open(&self.process(node), &delay)
-    }
-
-    /// Sends requests, each written as one line, together.
-    pub(super) async fn ask(&self, node: NodeId, lines: &[impl AsRef<str>]) -> Vec<Value> {
-        self.connect(node).send(&requests_of(lines)).await
-    }
-
-    /// Runs [`Cluster::ask`] in a task of its own.
-    pub(super) fn start_asking(
-        &self,
-        node: NodeId,
-        lines: &[impl AsRef<str>],
-    ) -> JoinHandle<Vec<Value>> {
-        let mut connection = self.connect(node);
-        let requests = requests_of(lines);
-        tokio::spawn(async move { connection.send(&requests).await })
-    }
-}
-
-pub(super) fn requests_of(lines: &[impl AsRef<str>]) -> Vec<Vec<String>> {
-    lines.iter().map(|line| line.as_ref().split(' ').map(str::to_owned).collect()).collect()
 }
 
 #[test]

@@ -15,20 +15,20 @@ use crate::options::Options;
 const SHARD: ShardId = ShardId(0);
 
 /// Longer than a withheld reply may hold up other commands.
-pub(super) const WHILE: Duration = Duration::from_millis(500);
+pub(super) const BEYOND_HOLD_UP: Duration = Duration::from_millis(500);
 
 const POP: &str =
     "EVAL return{redis.call('LPOP','list'),redis.call('XRANGE','s','-','+')} 2 list s";
 
 /// One shard on three of four nodes.
-pub(super) fn with_spare_node(options: &mut Options) {
+pub(super) fn with_node_without_shard(options: &mut Options) {
     options.nodes = 4;
     options.shards = 1;
 }
 
 /// Nodes whose clients have 2 MiB.
 fn with_little_memory(options: &mut Options) {
-    with_spare_node(options);
+    with_node_without_shard(options);
     options.memory_bytes = 8 << 20;
 }
 
@@ -63,12 +63,12 @@ fn assert_popped(replies: &[Value], entry_bytes: usize) {
 
 #[test]
 fn small_requests_go_on_while_a_large_reply_waits_for_memory() {
-    scenario_with(with_spare_node, async |cluster| {
+    scenario_with(with_node_without_shard, async |cluster| {
         for node in cluster.roles().await {
             cluster.store_for_pop(100_000).await;
             let held = cluster.overdraw(node);
             let large = cluster.start_asking(node, &[POP]);
-            sleep(WHILE).await;
+            sleep(BEYOND_HOLD_UP).await;
             let small = [
                 "XADD jobs * f v",
                 "XREADGROUP GROUP g c COUNT 1 STREAMS jobs >",
@@ -93,13 +93,13 @@ fn small_requests_go_on_while_a_large_reply_waits_for_memory() {
 #[test]
 fn a_withheld_reply_outlasts_its_leader_and_its_entries() {
     for role in [1, 2] {
-        scenario_with(with_spare_node, async |cluster| {
+        scenario_with(with_node_without_shard, async |cluster| {
             let roles = cluster.roles().await;
             let [leader, node] = [roles[0], roles[role]];
             cluster.store_for_pop(100_000).await;
             let held = cluster.overdraw(node);
             let large = cluster.start_asking(node, &[POP]);
-            sleep(WHILE).await;
+            sleep(BEYOND_HOLD_UP).await;
             assert_eq!(cluster.ask(node, &["DEL s"]).await, [Value::Integer(1)]);
             cluster.crash(leader);
             assert_eq!(cluster.ask(node, &["INCR n"]).await, [Value::Integer(1)]);
@@ -117,7 +117,7 @@ fn while_many_replies_wait_a_command_with_a_large_one_is_refused_and_changes_not
             cluster.store_for_pop(1_000_000).await;
             let held = cluster.overdraw(node);
             let large = cluster.start_asking(node, &[POP]);
-            sleep(WHILE).await;
+            sleep(BEYOND_HOLD_UP).await;
             let replies = cluster.ask(node, &[POP, "LLEN list"]).await;
             assert!(replies[0].as_error().is_some_and(|it| it.starts_with("OOM")), "{replies:?}");
             assert_eq!(replies[1], Value::Integer(1));
@@ -144,5 +144,15 @@ fn a_transaction_whose_reply_no_node_could_hold_is_refused_and_changes_nothing()
                 executed.to_string()
             );
         }
+    });
+}
+
+/// Those clients ignore errors, which faults cause at any time.
+#[test]
+fn the_script_of_the_random_clients_runs() {
+    scenario_with(with_node_without_shard, async |cluster| {
+        let request = ["EVAL", crate::clients::contents::SCRIPT, "1", "s", "*", "f", "v"];
+        let reply = cluster.connect(NodeId(1)).send(&[request.to_vec()]).await.remove(0);
+        assert_eq!(reply.as_items().map(<[_]>::len), Some(4), "{reply}");
     });
 }
