@@ -204,31 +204,6 @@ tests:
               summary: 'Group g of s has an entry that waits for more than 15 minutes.'
               runbook: docs/operations/recovery.md#a-group-is-stuck
   - input_series:
-      - {series: 'weir_group_dead_letter_entries{job="weir",instance="a",stream="s",group="g"}', values: '0 2x20'}
-      - {series: 'weir_group_dead_letter_blocked{job="weir",instance="a",stream="s",group="g"}', values: '0x21'}
-    interval: 1m
-    alert_rule_test:
-      - {alertname: WeirDeadLetters, eval_time: 1m}
-      - alertname: WeirDeadLetters
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g"}
-            exp_annotations:
-              summary: 'Group g of s has given up entries.'
-              runbook: docs/operations/recovery.md#a-group-is-stuck
-  - input_series:
-      - {series: 'weir_group_lost_entries{job="weir",instance="a",stream="s",group="g"}', values: '0x15 5x5'}
-    interval: 1m
-    alert_rule_test:
-      - {alertname: WeirEntriesLost, eval_time: 1m}
-      - alertname: WeirEntriesLost
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: {severity: "critical", job: "weir", instance: "a", stream: "s", group: "g"}
-            exp_annotations:
-              summary: 'Entries of s were removed before group g had handled them.'
-              runbook: docs/operations/recovery.md#a-group-is-stuck
-  - input_series:
       - {series: 'weir_shard_scheduled_overdue_milliseconds{job="weir",instance="a",shard="0"}', values: '0+60000x20'}
       - {series: 'weir_shard_scheduled_overdue_milliseconds{job="weir",instance="b",shard="1"}', values: '900x20'}
     interval: 1m
@@ -337,3 +312,119 @@ tests:
             exp_annotations:
               summary: 'a has refused the command BLPOP.'
               runbook: docs/operations/recovery.md#a-client-needs-what-weir-lacks
+  - input_series:
+      - {series: 'weir_group_dead_letter_entries{job="weir",instance="a",stream="s",group="g"}', values: '0 2x20'}
+      - {series: 'weir_group_own_dead_letter_entries{job="weir",instance="a",stream="s",group="g"}', values: '0 2x20'}
+      - {series: 'weir_group_dead_letter_blocked{job="weir",instance="a",stream="s",group="g"}', values: '0x21'}
+      - {series: 'weir_group_dead_letter_entries{job="weir",instance="a",stream="s",group="sharing"}', values: '0 2x20'}
+      - {series: 'weir_group_own_dead_letter_entries{job="weir",instance="a",stream="s",group="sharing"}', values: '0x21'}
+      - {series: 'weir_group_dead_letter_blocked{job="weir",instance="a",stream="s",group="sharing"}', values: '0x21'}
+      - {series: 'weir_group_dead_letter_entries{job="weir",instance="a",stream="s",group="uncounted"}', values: '0 2x20'}
+      - {series: 'weir_group_dead_letter_blocked{job="weir",instance="a",stream="s",group="uncounted"}', values: '0x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirDeadLetters, eval_time: 1m}
+      - alertname: WeirDeadLetters
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g"}
+            exp_annotations:
+              summary: 'Group g of s has given up entries.'
+              runbook: docs/operations/recovery.md#a-group-is-stuck
+          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "uncounted"}
+            exp_annotations:
+              summary: 'Group uncounted of s has given up entries.'
+              runbook: docs/operations/recovery.md#a-group-is-stuck
+  - input_series:
+      - {series: 'weir_group_lost_entries{job="weir",instance="a",stream="s",group="g"}', values: '0x15 5x25'}
+      - {series: 'weir_group_lost_entries{job="weir",instance="a",stream="s",group="unseen"}', values: '_x16 5x25'}
+      - {series: 'weir_group_lost_entries{job="weir",instance="a",stream="s",group="moved"}', values: '0x14 stale'}
+      - {series: 'weir_group_lost_entries{job="weir",instance="b",stream="s",group="moved"}', values: '_x16 5x25'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirEntriesLost, eval_time: 1m}
+      - {alertname: WeirEntriesLost, eval_time: 30m}
+      - alertname: WeirEntriesLost
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", stream: "s", group: "g"}
+            exp_annotations:
+              summary: 'Entries of s were removed before group g had handled them.'
+              runbook: docs/operations/recovery.md#a-group-is-stuck
+          - exp_labels: {severity: "critical", job: "weir", stream: "s", group: "unseen"}
+            exp_annotations:
+              summary: 'Entries of s were removed before group unseen had handled them.'
+              runbook: docs/operations/recovery.md#a-group-is-stuck
+          - exp_labels: {severity: "critical", job: "weir", stream: "s", group: "moved"}
+            exp_annotations:
+              summary: 'Entries of s were removed before group moved had handled them.'
+              runbook: docs/operations/recovery.md#a-group-is-stuck
+  - input_series:
+      - {series: 'weir_group_backlog_full{job="weir",instance="a",stream="s",group="g"}', values: '0 1x20'}
+      - {series: 'weir_group_backlog_full{job="weir",instance="a",stream="s",group="hovering"}', values: '0x21'}
+      - {series: 'weir_group_appends_refused{job="weir",instance="a",stream="s",group="hovering"}', values: '_ 1x20'}
+      - {series: 'weir_group_backlog_full{job="weir",instance="a",stream="s",group="well"}', values: '0x21'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirBacklogFull, eval_time: 1m}
+      - alertname: WeirBacklogFull
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g"}
+            exp_annotations:
+              summary: 'Appends to s are refused, because group g has reached its MAXBACKLOG.'
+              runbook: docs/operations/recovery.md#a-group-is-stuck
+          - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "hovering"}
+            exp_annotations:
+              summary: 'Appends to s are refused, because group hovering has reached its MAXBACKLOG.'
+              runbook: docs/operations/recovery.md#a-group-is-stuck
+  - input_series:
+      - {series: 'up{job="weir",instance="a"}', values: '1x5 stale'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirNoTargets, eval_time: 5m}
+      - alertname: WeirNoTargets
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir"}
+            exp_annotations:
+              summary: 'Prometheus knows no node of this job, so no other alert can fire.'
+              runbook: docs/operations/recovery.md#a-node-is-down
+  - input_series:
+      - {series: 'weir_start_timestamp_seconds{job="weir",instance="a"}', values: '0x10 60+60x10'}
+      - {series: 'weir_start_timestamp_seconds{job="weir",instance="upgraded"}', values: '0x10 60x10'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirNodeRestarting, eval_time: 10m}
+      - alertname: WeirNodeRestarting
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'a keeps restarting.'
+              runbook: docs/operations/recovery.md#exit-codes
+  - input_series:
+      - {series: 'weir_refusals_total{job="weir",instance="a",reason="connections"}', values: '0x17 341x10'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirConnectionsRefused, eval_time: 10m}
+      - {alertname: WeirConnectionsRefused, eval_time: 25m}
+      - alertname: WeirConnectionsRefused
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a", reason: "connections"}
+            exp_annotations:
+              summary: 'a has too many connections, and has refused clients.'
+              runbook: docs/operations/recovery.md#writes-are-slow-or-refused
+  - input_series:
+      - {series: 'weir_problems_count{job="weir",instance="a",kind="requests_refused"}', values: '0 1x20'}
+    interval: 1m
+    alert_rule_test:
+      - {alertname: WeirRequestsRefused, eval_time: 1m}
+      - alertname: WeirRequestsRefused
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "weir", instance: "a", kind: "requests_refused"}
+            exp_annotations:
+              summary: 'a keeps refusing requests for lack of room. `weir status` names the reason.'
+              runbook: docs/operations/recovery.md#writes-are-slow-or-refused

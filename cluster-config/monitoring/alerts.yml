@@ -10,6 +10,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           runbook: docs/operations/recovery.md#a-node-is-down
+      - alert: WeirNoTargets
+        expr: (count by (job) (up{job="weir"}) or 0 * absent(up{job="weir"})) < 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus knows no node of this job, so no other alert can fire."
+          runbook: docs/operations/recovery.md#a-node-is-down
+      - alert: WeirNodeRestarting
+        expr: changes(weir_start_timestamp_seconds[15m]) > 2
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} keeps restarting."
+          runbook: docs/operations/recovery.md#exit-codes
       - alert: WeirNodeNotReady
         expr: weir_node_ready == 0
         for: 2m
@@ -53,11 +66,24 @@ groups:
           summary: "Shard {{ $labels.shard }} keeps changing its leader."
           runbook: docs/operations/recovery.md#writes-are-slow-or-refused
       - alert: WeirWritesRefused
-        expr: rate(weir_refusals_total[5m]) > 0
+        expr: rate(weir_refusals_total{reason!~"backlog_full|connections"}[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses writes: {{ $labels.reason }}."
+          runbook: docs/operations/recovery.md#writes-are-slow-or-refused
+      - alert: WeirConnectionsRefused
+        expr: increase(weir_refusals_total{reason="connections"}[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has too many connections, and has refused clients."
+          runbook: docs/operations/recovery.md#writes-are-slow-or-refused
+      - alert: WeirRequestsRefused
+        expr: weir_problems_count{kind="requests_refused"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing requests for lack of room. `weir status` names the reason."
           runbook: docs/operations/recovery.md#writes-are-slow-or-refused
       - alert: WeirWritesUnknown
         expr: increase(weir_writes_unknown_total[10m]) > 0
@@ -112,7 +138,7 @@ groups:
           summary: "{{ $labels.instance }} has refused {{ $labels.request }}."
           runbook: docs/operations/recovery.md#a-client-needs-what-weir-lacks
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|link_stalled|disk_hung|node_slow|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held|unsupported"} > 0
+        expr: weir_problems_count{kind!~"unreachable|link_stalled|disk_hung|node_slow|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held|unsupported|connections_refused|requests_refused|entries_lost|backlog_full"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -174,15 +200,25 @@ groups:
         annotations:
           summary: "Entry {{ $labels.entry }} of group {{ $labels.group }} keeps the finished entries of {{ $labels.stream }} on disk. Set MAXDELIVER."
           runbook: docs/operations/recovery.md#a-group-is-stuck
+      - alert: WeirBacklogFull
+        # A backlog that hovers at its limit is seldom full at the moment of a scrape.
+        expr: max by (job, stream, group) (weir_group_appends_refused or weir_group_backlog_full) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Appends to {{ $labels.stream }} are refused, because group {{ $labels.group }} has reached its MAXBACKLOG."
+          runbook: docs/operations/recovery.md#a-group-is-stuck
       - alert: WeirDeadLetters
-        expr: max by (job, stream, group) (weir_group_dead_letter_entries + weir_group_dead_letter_blocked) > 0
+        # Until a group's own letters are counted, all those of its dead-letter stream count.
+        expr: max by (job, stream, group) ((weir_group_own_dead_letter_entries or weir_group_dead_letter_entries) + weir_group_dead_letter_blocked) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} of {{ $labels.stream }} has given up entries."
           runbook: docs/operations/recovery.md#a-group-is-stuck
       - alert: WeirEntriesLost
-        expr: delta(weir_group_lost_entries[10m]) > 0
+        # A group's series may begin with its loss, or move to another node. A group without an earlier value had 0.
+        expr: max by (job, stream, group) (weir_group_lost_entries) - (max by (job, stream, group) (last_over_time(weir_group_lost_entries[1h] offset 10m)) or 0 * max by (job, stream, group) (weir_group_lost_entries)) > 0
         labels: {severity: critical}
         annotations:
           summary: "Entries of {{ $labels.stream }} were removed before group {{ $labels.group }} had handled them."

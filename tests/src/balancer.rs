@@ -12,9 +12,13 @@ pub(crate) struct Balancer {
 }
 
 impl Balancer {
-    pub(crate) fn start(mut targets: Vec<String>) -> io::Result<Self> {
+    pub(crate) fn start(targets: Vec<String>) -> io::Result<Self> {
+        Self::start_at("127.0.0.1:0", targets)
+    }
+
+    pub(crate) fn start_at(address: &str, mut targets: Vec<String>) -> io::Result<Self> {
         let runtime = Runtime::new()?;
-        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
+        let listener = runtime.block_on(TcpListener::bind(address))?;
         let address = listener.local_addr()?.to_string();
         runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {

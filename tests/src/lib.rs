@@ -12,6 +12,7 @@ mod lock;
 pub mod machine;
 pub mod patience;
 pub mod program;
+pub mod proxies;
 pub mod shell;
 pub mod skips;
 pub mod wait;

@@ -9,6 +9,7 @@ use tonic::{Request, Response, Status};
 
 use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, next_step};
+use crate::heartbeat::Heartbeats;
 use crate::{Append, Client, Description, Detail, EntryId, Error, limits};
 
 /// The closure that sends a request to one method of a node's service.
@@ -119,7 +120,36 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut retries = Retries::until(self, deadline);
+        self.call_with(Retries::until(self, deadline), effect, attempt).await
+    }
+
+    /// Starts the call of a follower or a consumer. A proxy may give any attempt to a frozen node, so none gets the
+    /// whole time, even with only one address.
+    pub(crate) async fn open<T, F>(
+        &self,
+        deadline: Instant,
+        heartbeats: &Heartbeats,
+        attempt: impl Fn(ChosenNode) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let usual = limits::turn(self.0.timeout, self.nodes_count()).min(limits::KEEPALIVE_TIMEOUT);
+        let first = if heartbeats.has_given_up() { limits::TURN_MIN } else { usual };
+        let read_timeout = ReadTimeout::Growing { first, began: Instant::now() };
+        let retries = Retries { read_timeout, ..Retries::until(self, deadline) };
+        self.call_with(retries, Effect::Read, attempt).await
+    }
+
+    async fn call_with<T, F>(
+        &self,
+        mut retries: Retries,
+        effect: Effect,
+        attempt: impl Fn(ChosenNode) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
         loop {
             let node = self.chosen_node();
             let status =
@@ -157,12 +187,33 @@ pub(crate) struct Retries {
     attempts: usize,
     /// The pause after the current round over all nodes.
     round_pause: Duration,
-    /// How long one node may take for a read; then the read is repeated at the next node.
-    read_timeout: Duration,
+    read_timeout: ReadTimeout,
     /// The last reason that a node gave for being unavailable. It explains a timeout that follows.
     last_refusal: Option<Detail>,
     /// The attempts in a row that have reached the wrong cluster.
     wrong_clusters_count: usize,
+}
+
+/// How long one node may take for a read. Then the read is repeated at the next node.
+#[derive(Clone, Copy)]
+enum ReadTimeout {
+    Fixed(Duration),
+    /// Later attempts get half the time that has passed, so that a slow node has its chance, too.
+    Growing {
+        first: Duration,
+        began: Instant,
+    },
+}
+
+impl ReadTimeout {
+    fn now(self) -> Duration {
+        match self {
+            Self::Fixed(timeout) => timeout,
+            Self::Growing { first, began } => {
+                (began.elapsed() / 2).clamp(first, limits::OPENING_MAX)
+            }
+        }
+    }
 }
 
 impl Retries {
@@ -175,7 +226,7 @@ impl Retries {
         Self {
             deadline,
             nodes_count,
-            read_timeout: limits::turn(client.0.timeout, nodes_count),
+            read_timeout: ReadTimeout::Fixed(limits::turn(client.0.timeout, nodes_count)),
             attempts: 0,
             round_pause: limits::PAUSE_FIRST,
             last_refusal: None,
@@ -220,7 +271,7 @@ impl Retries {
     pub(crate) fn attempt_until(&self, effect: Effect) -> Instant {
         match effect {
             Effect::Write => self.deadline,
-            Effect::Read => self.deadline.min(Instant::now() + self.read_timeout),
+            Effect::Read => self.deadline.min(Instant::now() + self.read_timeout.now()),
         }
     }
 

@@ -2,6 +2,7 @@
 //! to.
 
 mod clusters;
+mod methods;
 mod provider;
 mod tls;
 
@@ -26,6 +27,7 @@ use crate::gate::Gates;
 use crate::spans::Tracing;
 use crate::{Error, limits};
 use clusters::{KnownClusters, NodeChannel};
+use methods::KnownMethods;
 
 /// The most tails, ranges and consumers on one connection. By default, HAProxy allows 100 calls, and nginx 128.
 const OPEN_CALLS_MAX: usize = 64;
@@ -52,6 +54,7 @@ pub struct Builder {
 pub(crate) struct Inner {
     nodes: Mutex<Nodes>,
     clusters: Arc<Mutex<KnownClusters>>,
+    methods: Arc<Mutex<KnownMethods>>,
     authorization: Option<MetadataValue<Ascii>>,
     pub(crate) timeout: Duration,
     /// The newest format that the cluster has reported. It is never lowered.
@@ -174,6 +177,7 @@ impl Builder {
         Ok(Client(Arc::new(Inner {
             nodes,
             clusters: Arc::default(),
+            methods: Arc::default(),
             authorization,
             timeout,
             format: AtomicU32::new(0),
@@ -290,12 +294,16 @@ impl Client {
     /// The node that new calls go to.
     pub(crate) fn chosen_node(&self) -> ChosenNode {
         let nodes = self.0.nodes.lock();
-        let channel = Channel::clone(&nodes.known[nodes.current].connections[0]);
-        let clusters = self.0.clusters.clone();
-        ChosenNode {
-            index: nodes.current,
-            channel: NodeChannel { channel, clusters },
-            _connection: None,
+        let channel = self.node_channel(&nodes.known[nodes.current].connections[0]);
+        ChosenNode { index: nodes.current, channel, _connection: None }
+    }
+
+    fn node_channel(&self, connection: &Channel) -> NodeChannel {
+        let Inner { clusters, methods, .. } = &*self.0;
+        NodeChannel {
+            channel: connection.clone(),
+            clusters: clusters.clone(),
+            methods: methods.clone(),
         }
     }
 
@@ -313,8 +321,7 @@ impl Client {
             node.connections.extend(another.connections);
         }
         let connection = node.connections[with_room.unwrap_or(node.connections.len() - 1)].clone();
-        let channel =
-            NodeChannel { channel: Channel::clone(&connection), clusters: self.0.clusters.clone() };
+        let channel = self.node_channel(&connection);
         ChosenNode { index: chosen.index, channel, _connection: Some(connection) }
     }
 

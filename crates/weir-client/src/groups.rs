@@ -56,6 +56,9 @@ pub struct GroupStatus {
     pub last_delivered_id: EntryId,
     /// The length of the dead-letter stream, which other groups may share.
     pub dead_letters_count: u64,
+    /// The entries of the dead-letter stream that this group has given up. `None` while the node is still counting a long
+    /// stream, and from nodes before version 0.8.0.
+    pub own_dead_letters_count: Option<u64>,
     /// The dead-letter key has another type or is being restored. Entries to give up stay pending.
     pub dead_letter_blocked: bool,
     /// The number of entries that were trimmed or deleted before the group acknowledged them. Only a
@@ -376,6 +379,7 @@ impl From<v1::Group> for GroupStatus {
             lag: group.lag,
             last_delivered_id: group.last_delivered_id.unwrap_or_default().into(),
             dead_letters_count: group.dead_letters_count,
+            own_dead_letters_count: group.own_dead_letters_count,
             dead_letter_blocked: group.dead_letter_blocked,
             lost_count: group.lost_count,
             holds: group.holds.unwrap_or_default().into(),

@@ -23,6 +23,7 @@ mod entry_page;
 mod error;
 mod gate;
 mod groups;
+mod heartbeat;
 mod id;
 pub mod limits;
 mod many;

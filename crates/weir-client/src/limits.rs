@@ -24,6 +24,15 @@ pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the client waits for the reply to a ping before it closes the connection.
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The interval of the heartbeats that followers and consumers ask for, in milliseconds.
+pub(crate) const HEARTBEAT_MS: u32 = 4000;
+
+/// A call is given up after this many halves of that interval without a response: 10 s.
+pub(crate) const MISSED_HALF_BEATS_MAX: u32 = 5;
+
+/// The longest that any attempt to start a follower or a consumer may take.
+pub(crate) const OPENING_MAX: Duration = Duration::from_secs(10);
+
 /// The pause after the first round in which every node failed. It doubles with each round up to
 /// [`PAUSE_MAX`].
 pub const PAUSE_FIRST: Duration = Duration::from_millis(50);

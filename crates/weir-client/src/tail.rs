@@ -9,6 +9,7 @@ use weir_proto::v1;
 use crate::connect::ChosenNode;
 use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
+use crate::heartbeat::Heartbeats;
 use crate::{Client, Detail, Entry, EntryId, EntryPage, Error, entry_page, limits};
 
 /// A stream to follow, for [`Client::follow`].
@@ -65,6 +66,7 @@ struct TailReader {
     follow: Follow,
     /// The current gRPC call and its node.
     call: Option<(ChosenNode, Streaming<v1::TailResponse>)>,
+    heartbeats: Heartbeats,
 }
 
 impl Client {
@@ -95,7 +97,12 @@ impl Client {
 
     /// As [`Client::tail_pages`], with further options.
     pub fn follow(&self, follow: Follow) -> BoxStream<'static, Result<EntryPage, Error>> {
-        let reader = TailReader { client: self.clone(), follow, call: None };
+        let reader = TailReader {
+            client: self.clone(),
+            follow,
+            call: None,
+            heartbeats: Heartbeats::default(),
+        };
         futures::stream::try_unfold(reader, |mut reader| async move {
             Ok(reader.next_page().await?.map(|page| (page, reader)))
         })
@@ -115,6 +122,7 @@ impl TailReader {
             caught_up,
             ended,
             knows_options,
+            heartbeat_ms: _,
         } = self.next_response().await?;
         if ended {
             return Ok(None);
@@ -144,7 +152,8 @@ impl TailReader {
     async fn next_response(&mut self) -> Result<v1::TailResponse, Error> {
         loop {
             let Some((node, responses)) = &mut self.call else { return self.start().await };
-            let status = match responses.message().await {
+            let status = match self.heartbeats.next(responses).await {
+                Ok(Some(response)) if is_heartbeat(&response) => continue,
                 Ok(Some(response)) => return Ok(response),
                 Ok(None) => Status::unavailable("the node ended the call"),
                 Err(status) => status,
@@ -169,6 +178,7 @@ impl TailReader {
             report_caught_up: reports_caught_up,
             after: after.map(v1::EntryId::from),
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
+            heartbeat_ms: limits::HEARTBEAT_MS,
             ..v1::TailRequest::default()
         };
         let client = &self.client;
@@ -181,11 +191,24 @@ impl TailReader {
                 Ok(Response::new((node, responses, first)))
             }
         };
-        let started = client.0.gates.tails.in_turn(client.0.timeout, |deadline| {
-            client.call_until(deadline, Effect::Read, attempt)
-        });
+        let started =
+            client.0.gates.tails.in_turn(client.0.timeout, |deadline| {
+                client.open(deadline, &self.heartbeats, attempt)
+            });
         let (node, responses, first) = started.await?;
         self.call = Some((node, responses));
+        self.heartbeats.begin(first.heartbeat_ms);
         Ok(first)
     }
+}
+
+/// Whether a response has no news, and therefore makes no page.
+fn is_heartbeat(response: &v1::TailResponse) -> bool {
+    let without_news = v1::TailResponse {
+        after: response.after,
+        examined: response.examined.map(|_| v1::Examined::default()),
+        knows_options: response.knows_options,
+        ..Default::default()
+    };
+    *response == without_news
 }

@@ -127,7 +127,7 @@ fn a_stream_and_its_fields_can_be_named_as_text() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
-fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting() {
+fn calls_above_the_limit_of_a_connection_take_another_and_keep_no_call_waiting() {
     const STATED: usize = 2000;
     let cluster = one_node();
     let steps = async {
@@ -139,17 +139,16 @@ fn calls_above_the_limit_of_a_connection_are_refused_and_keep_no_other_waiting()
             shared.clone().tail(request).await.map(tonic::Response::into_inner)
         };
         let mut tails = futures::future::try_join_all((0..STATED).map(|_| tail())).await.unwrap();
-        let refused = tail().await.unwrap_err();
-        assert_eq!(refused.code(), Code::ResourceExhausted);
-        assert!(refused.message().contains("has 2000 open calls"), "{refused:?}");
+        // tonic cancels the one call that it hands to a connection which has got a `GOAWAY`.
+        tails.push(match tail().await {
+            Err(status) if status.code() == Code::Cancelled => tail().await.unwrap(),
+            first => first.unwrap(),
+        });
         streams.append(v1::AppendRequest::from(numbered("tailed", 0))).await.unwrap();
         for responses in &mut tails {
             responses.message().await.unwrap();
             assert_eq!(responses.message().await.unwrap().unwrap().entries.len(), 1);
         }
-        // The node learns of the cancellation a moment later.
-        tails.pop();
-        while tail().await.is_err() {}
     };
     block_on(async { tokio::time::timeout(HANG_LIMIT, steps).await.unwrap() });
 }

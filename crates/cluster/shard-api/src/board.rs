@@ -23,6 +23,8 @@ const KINDS_MAX: usize = 16;
 pub struct ProblemBoard {
     /// Each problem, and whether this node is at fault.
     by_key: Arc<Mutex<BTreeMap<String, (Problem, bool)>>>,
+    /// The losses and refusals that the metrics have found.
+    of_metrics: Arc<Mutex<Vec<Problem>>>,
     pub unsupported: UnsupportedRequests,
 }
 
@@ -37,6 +39,11 @@ impl ProblemBoard {
         self.by_key.lock().insert(key.to_owned(), (kind.at(None, cause, next_step), false));
     }
 
+    /// Replaces all problems that the metrics have found.
+    pub fn set_of_metrics(&self, problems: Vec<Problem>) {
+        *self.of_metrics.lock() = problems;
+    }
+
     /// Removes the problem with this key, if there is one.
     pub fn clear(&self, key: &str) {
         self.by_key.lock().remove(key);
@@ -49,7 +56,8 @@ impl ProblemBoard {
             node: is_own.then_some(node),
             ..problem.clone()
         };
-        self.by_key.lock().values().map(blamed).chain(self.unsupported.problems(node)).collect()
+        let listed = self.by_key.lock().values().map(blamed).collect();
+        [listed, self.of_metrics.lock().clone(), self.unsupported.problems(node)].concat()
     }
 }
 

@@ -171,6 +171,9 @@ pub enum Feature {
     WithheldReplies,
     /// A group read can continue the reply of another shard, within what is left of MAXSIZE.
     ContinuedReads,
+    /// The figures that a node gives its peers have each group's own dead letters, and the problems of lost entries and of
+    /// refused clients.
+    TroubleFigures,
 }
 
 impl Feature {
@@ -247,7 +250,9 @@ impl Feature {
             | Self::AccessTokens
             | Self::FollowingAppends
             | Self::TypedFigures => const { Format::supported(16) },
-            Self::WithheldReplies | Self::ContinuedReads => const { Format::supported(17) },
+            Self::WithheldReplies | Self::ContinuedReads | Self::TroubleFigures => {
+                const { Format::supported(17) }
+            }
         }
     }
 }

@@ -99,7 +99,7 @@ async fn serve(
     let mut signals = Signals::listen().map_err(cannot_listen)?;
     let security = config.node.security.clone();
     let hangup = signals::hangup(security.has_files()).map_err(cannot_listen)?;
-    let problems = ProblemBoard::default();
+    let problems = pages.problems.clone();
     let access = Arc::clone(&pages.access);
     let clock = Arc::clone(&world.clock);
     tokio::spawn(rotation::follow(security, access, clock, hangup, problems.clone()));

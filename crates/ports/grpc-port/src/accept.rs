@@ -8,21 +8,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use futures::{FutureExt, Stream};
+use futures::Stream;
 use port_common::descriptors::{ConnectionKind, leaves_reserve};
 use port_common::linger::Linger;
-use port_common::sending::Sending;
+use port_common::metrics::{self, Port};
 use tls::{Policy, Protocol};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Sleep;
-use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::transport::server::Connected;
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::limits::{FIRST_BYTE_TIMEOUT, WAITING_CALLS_MAX};
+use super::limits::{FIRST_BYTE_TIMEOUT, READ_IN_A_ROW_BYTES_MAX, WAITING_CALLS_MAX};
 
 /// The pause after a failed `accept`. Usually no file descriptor is left, and an immediate retry
 /// would fail again.
@@ -54,7 +52,10 @@ async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Accepted {
                 Ok(place) if leaves_reserve(&socket, ConnectionKind::Grpc) => {
                     return Accepted { socket, place };
                 }
-                _ => warn!(%from, "too many gRPC connections: closed a new one"),
+                _ => {
+                    metrics::observe_connection_refused(Port::Grpc);
+                    warn!(%from, "too many gRPC connections: closed a new one");
+                }
             },
             Err(error) => {
                 warn!(%error, "cannot accept a gRPC connection");
@@ -68,13 +69,8 @@ async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Accepted {
 pub(super) struct Connection {
     stream: tls::Stream,
     linger: Linger,
-    sending: Sending,
-    /// `None` once the connection has stalled.
-    stalled: Option<BoxFuture<'static, ()>>,
-    /// Cancelled to ask the client to reconnect. Shared with [`ConnectionInfo::sent_away`].
-    pub(super) sent_away: CancellationToken,
-    /// Cancels its token when the connection is dropped.
-    pub(super) closed: DropGuard,
+    /// The bytes that were read since the connection last had to wait for the socket.
+    read_in_a_row_bytes: usize,
     /// When the client must have sent its first byte; `None` once it has.
     first_byte_deadline: Option<Pin<Box<Sleep>>>,
     _place: OwnedSemaphorePermit,
@@ -91,34 +87,23 @@ impl Connection {
         let first_byte_deadline = Some(Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT)));
         let stream =
             tokio::time::timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream, Protocol::Grpc)).await??;
-        let sending = Sending::default();
         Ok(Self {
-            stalled: Some(sending.clone().stalled().boxed()),
-            sending,
             stream,
             linger: Linger::default(),
-            sent_away: CancellationToken::new(),
-            closed: CancellationToken::new().drop_guard(),
+            read_in_a_row_bytes: 0,
             first_byte_deadline,
             _place: place,
         })
     }
 
-    /// Fails a read or a write that has to wait, once the connection has stalled. A graceful shutdown would wait for
-    /// the very responses that the client doesn't take.
-    fn unless_stalled<T>(
-        &mut self,
-        context: &mut Context<'_>,
-        io: Poll<io::Result<T>>,
-    ) -> Poll<io::Result<T>> {
-        if io.is_ready() {
-            return io;
+    /// The state for the connection's calls. Call this once.
+    pub(super) fn info(&self) -> ConnectionInfo {
+        ConnectionInfo {
+            from: self.stream.socket().peer_addr().ok(),
+            waiting_places: Arc::new(Semaphore::new(WAITING_CALLS_MAX as usize)),
+            filled: CancellationToken::new(),
+            sent_away: CancellationToken::new(),
         }
-        if let Some(stalled) = &mut self.stalled {
-            ready!(stalled.poll_unpin(context));
-        }
-        self.stalled = None;
-        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
@@ -127,25 +112,12 @@ impl Connection {
 pub(super) struct ConnectionInfo {
     /// The client's address.
     pub(super) from: Option<SocketAddr>,
-    /// Limits the connection's calls that may wait indefinitely. Each such call holds one permit.
+    /// Counts the connection's calls that may wait indefinitely. Each such call holds one permit.
     pub(super) waiting_places: Arc<Semaphore>,
-    pub(super) sending: Sending,
-    /// Cancel this to ask the client to connect anew. Its open calls go on.
+    /// Cancel this to ask the client at once to open another connection. Its open calls go on.
+    pub(super) filled: CancellationToken,
+    /// As `filled`, for a client that should try another node. A new connection is asked only after a while.
     pub(super) sent_away: CancellationToken,
-}
-
-impl Connected for Connection {
-    type ConnectInfo = ConnectionInfo;
-
-    /// tonic calls this once for a connection.
-    fn connect_info(&self) -> ConnectionInfo {
-        ConnectionInfo {
-            from: self.stream.socket().peer_addr().ok(),
-            waiting_places: Arc::new(Semaphore::new(WAITING_CALLS_MAX as usize)),
-            sending: self.sending.clone(),
-            sent_away: self.sent_away.clone(),
-        }
-    }
 }
 
 impl AsyncRead for Connection {
@@ -154,17 +126,21 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        match &mut self.first_byte_deadline {
-            Some(deadline) if read.is_pending() => {
-                ready!(deadline.as_mut().poll(context));
-                Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
-            }
-            _ => {
-                self.first_byte_deadline = None;
-                self.unless_stalled(context, read)
-            }
+        let earlier_bytes = std::mem::take(&mut self.read_in_a_row_bytes);
+        if earlier_bytes >= READ_IN_A_ROW_BYTES_MAX {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
         }
+        let filled_bytes = buffer.filled().len();
+        let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        if read.is_ready() {
+            self.first_byte_deadline = None;
+            self.read_in_a_row_bytes = earlier_bytes + buffer.filled().len() - filled_bytes;
+        } else if let Some(deadline) = &mut self.first_byte_deadline {
+            ready!(deadline.as_mut().poll(context));
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
+        read
     }
 }
 
@@ -182,8 +158,7 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let write = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.unless_stalled(context, write)
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -191,8 +166,7 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flush = Pin::new(&mut self.stream).poll_flush(context);
-        self.unless_stalled(context, flush)
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -10,7 +10,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tonic::transport::server::Connected;
 
 const NAME: &[u8] = b":authority";
 
@@ -273,14 +272,6 @@ impl Code {
                 *self = Self::default();
             }
         }
-    }
-}
-
-impl<S: Connected> Connected for AnyAuthority<S> {
-    type ConnectInfo = S::ConnectInfo;
-
-    fn connect_info(&self) -> S::ConnectInfo {
-        self.stream.connect_info()
     }
 }
 

@@ -24,8 +24,8 @@ use topology::Meta;
 use weir_proto::v1;
 use weir_proto::v1::backup_item::Content;
 
+use super::framing::Responses;
 use super::limits::{BACKUP_STALL, BACKUPS_MAX, KNOWN_SPANS_MAX};
-use super::streams::Responses;
 
 /// How often a backup whose client is slow checks whether it may go on.
 const CHECK_EVERY: Duration = Duration::from_millis(250);

@@ -17,8 +17,8 @@ use weir_proto::v1;
 use weir_proto::v1::cluster_server::Cluster;
 
 use super::backup::Backups;
+use super::framing::Responses;
 use super::options::Options;
-use super::streams::Responses;
 use super::{archive, clock, diagnosis, newcomers, restore, splits, users};
 
 pub(super) struct ClusterService {

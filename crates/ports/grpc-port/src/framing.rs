@@ -19,7 +19,8 @@ use weir_proto::Message;
 /// A gRPC message follows a byte that says whether it is compressed, and its length as a big-endian u32.
 pub(super) const HEADER_BYTES: usize = 5;
 
-type Responses<T> = BoxStream<'static, Result<T, Status>>;
+/// The response stream of a call.
+pub(super) type Responses<T> = BoxStream<'static, Result<T, Status>>;
 
 /// An extension of a request, in which its handler leaves a body that replaces tonic's.
 #[derive(Clone, Default)]

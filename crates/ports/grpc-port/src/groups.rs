@@ -15,6 +15,7 @@ use std::sync::Arc;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use port_common::backend::Backend;
+use port_common::dead_letters::DeadLetterCounts;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use shard_api::Shards;
@@ -23,9 +24,8 @@ use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::groups_server::Groups;
 
-use super::framing::{BodySlot, respond};
+use super::framing::{BodySlot, Responses, respond};
 use super::limits::CLIENT_MESSAGE_BYTES;
-use super::streams::Responses;
 use super::tonic_errors;
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -50,6 +50,7 @@ pub struct GroupsService {
     backend: Backend,
     /// The largest response for a client that states no limit.
     message_bytes_default: usize,
+    dead_letters: Arc<DeadLetterCounts>,
 }
 
 impl GroupsService {
@@ -58,6 +59,7 @@ impl GroupsService {
         Self {
             backend: Backend::new(shards, stopping),
             message_bytes_default: CLIENT_MESSAGE_BYTES,
+            dead_letters: Arc::default(),
         }
     }
 
@@ -85,7 +87,7 @@ impl GroupsService {
         let mut first = Request::new(first?.unwrap_or_default());
         first.extensions_mut().insert(self.backend.permit.clone());
         let (group, first) = open!(self, first);
-        Ok(consume::start(group, first, requests, self.message_bytes_default).await?.boxed())
+        Ok(consume::start(group, first, requests, self.message_bytes_default).await?)
     }
 }
 
@@ -118,14 +120,18 @@ impl Groups for GroupsService {
     async fn get_group(&self, request: Request<v1::GetGroupRequest>) -> Answer<v1::Group> {
         let (group, _) = open!(self, request);
         let status = group.status().await?;
-        Ok(Response::new(holds::described(&group.backend, &group.key, status).await?))
+        let counting = self.dead_letters.begin(&group.backend);
+        Ok(Response::new(holds::described(&group.backend, &counting, &group.key, status).await?))
     }
 
     async fn list_groups(
         &self,
         request: Request<v1::ListGroupsRequest>,
     ) -> Answer<v1::ListGroupsResponse> {
-        Ok(Response::new(list::groups(&self.backend.of(&request), request.into_inner()).await?))
+        Ok(Response::new(
+            list::groups(&self.backend.of(&request), &self.dead_letters, request.into_inner())
+                .await?,
+        ))
     }
 
     async fn delete_group(
@@ -201,7 +207,7 @@ impl Groups for GroupsService {
         requests: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Answer<Self::ConsumeStream> {
         let translate = |status| tonic_errors::translated(&status).map_or(status, Status::from);
-        let service = Self { backend: self.backend.of(&requests), ..*self };
+        let service = Self { backend: self.backend.of(&requests), ..self.clone() };
         let slot = BodySlot::of(&requests);
         let requests = requests.into_inner().map_err(translate).boxed();
         Ok(respond(slot, service.consume_from(requests).await?))

@@ -21,6 +21,7 @@ mod fences;
 mod framing;
 mod groups;
 mod health;
+mod heartbeat;
 mod joining;
 pub mod limits;
 mod list;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tonic::transport::Server;
+use port_common::http2::{self, Keepalive};
 
 pub use port_common::limits::*;
 
@@ -10,8 +10,8 @@ pub use port_common::limits::*;
 /// its fields. An entry with very many tiny fields can exceed it.
 pub const MESSAGE_ROOM_BYTES: usize = 1 << 20;
 
-/// The most calls of a connection that may wait without end, such as `Tail`. One more is refused.
-/// It is above the number of streams that one service follows.
+/// With this many calls that may wait without end, such as `Tail`, a connection gets no new calls: its client is told
+/// to open another one. It is above the number of streams that one service follows.
 pub const WAITING_CALLS_MAX: u32 = 2000;
 
 /// The most concurrent calls on a connection. Clients queue further ones, so the waiting calls must
@@ -86,11 +86,25 @@ pub const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The HTTP/2 flow-control window of a call: how many bytes may arrive before they are read.
 pub const WINDOW_BYTES: u32 = 1 << 20;
 
+/// The window of a whole connection. The calls of a proxy go on while a few of them are slowed down.
+pub const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
+
+/// The memory that h2 may spend on small frames that no call has taken yet. It counts up to 255 bytes for each, and
+/// closes the connection above this limit.
+pub const SMALL_FRAMES_BYTES_MAX: usize = 4 << 20;
+
+/// After this many bytes, a connection lets its calls take their frames. Even with an empty message in each
+/// frame, these stay below [`SMALL_FRAMES_BYTES_MAX`].
+pub const READ_IN_A_ROW_BYTES_MAX: usize = 128 << 10;
+
 /// How long a connection may be idle before the node sends an HTTP/2 ping.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// How long the node waits for the reply to a ping before it closes the connection.
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The shortest interval of a call's heartbeats, so that thousands of idle followers stay cheap.
+pub const HEARTBEAT_MS_MIN: u32 = 1000;
 
 /// How long a stopping node waits for running calls. It equals the default request timeout; calls
 /// that take longer only wait for clients that do not read.
@@ -99,17 +113,19 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a health watch checks the node's readiness.
 pub const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Sets the limits of HTTP/2 connections.
-pub(super) fn apply(server: Server) -> Server {
-    server
+pub(super) fn of_connection() -> http2::Limits {
+    let mut of_h2 = h2::server::Builder::new();
+    of_h2
         .max_concurrent_streams(CALLS_MAX)
-        .http2_max_pending_accept_reset_streams(Some(CANCELLED_CALLS_MAX))
-        .http2_max_local_error_reset_streams(Some(PROTOCOL_ERRORS_MAX))
-        .http2_max_header_list_size(HEADER_BYTES_MAX)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(4 * WINDOW_BYTES)
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .max_pending_accept_reset_streams(CANCELLED_CALLS_MAX)
+        .max_local_error_reset_streams(Some(PROTOCOL_ERRORS_MAX))
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .initial_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .data_frame_budget(SMALL_FRAMES_BYTES_MAX);
+    let keepalive = Keepalive { interval: KEEPALIVE_INTERVAL, timeout: KEEPALIVE_TIMEOUT };
+    // A follower's program may take any time for a page of entries.
+    http2::Limits { of_h2, keepalive: Some(keepalive), unread_time_max: None }
 }
 
 /// Backups that a node serves at once. Each reads the disk as fast as its client receives.

@@ -10,11 +10,11 @@ use axum::middleware::Next;
 use axum::response::Response;
 use futures::StreamExt;
 use port_common::failure::CallFailure;
+use port_common::sending::Sending;
 use shard_api::ClientMemory;
 use shard_api::client_memory::{Purpose, Reservation};
 use tonic::Status;
 
-use super::accept::ConnectionInfo;
 use super::framing::{BodySlot, HEADER_BYTES};
 
 /// Backups have limits of their own, and may pause for long.
@@ -32,13 +32,11 @@ pub(super) async fn count(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let connection = request.extensions().get::<ConnectionInfo>();
-    let Some(connection) =
-        connection.filter(|_| !request.uri().path().starts_with(UNCOUNTED_SERVICE))
+    let is_counted = !request.uri().path().starts_with(UNCOUNTED_SERVICE);
+    let Some(sending) = request.extensions().get::<Sending>().filter(|_| is_counted).cloned()
     else {
         return next.run(request).await;
     };
-    let sending = connection.sending.clone();
     let slot = BodySlot::default();
     request.extensions_mut().insert(slot.clone());
     let response = next.run(request.map(|body| reserving(body, &limits))).await;

@@ -18,6 +18,7 @@ use super::convert;
 use super::limits::{CLIENT_MESSAGE_BYTES, PAGE_BYTES};
 use super::streams::StreamsService;
 use crate::error::entry_too_large;
+use crate::heartbeat::Heartbeats;
 
 /// A `Range` or `Tail` call.
 #[derive(Clone, Debug)]
@@ -275,10 +276,13 @@ pub(super) fn tail_responses(
     service: StreamsService,
     reading: Reading,
     start: EntryId,
+    heartbeats: Heartbeats,
 ) -> impl Stream<Item = Result<v1::TailResponse, Status>> {
-    let first = reading.empty_response();
+    let heartbeat = reading.empty_response();
+    let first = v1::TailResponse { heartbeat_ms: heartbeats.interval_ms, ..heartbeat.clone() };
+    let rest = heartbeats.add_to(responses(service, reading).boxed(), heartbeat);
     let mut after = Some(convert::id_message(start));
-    stream::iter([Ok(first)]).chain(responses(service, reading)).map_ok(move |page| {
+    stream::iter([Ok(first)]).chain(rest).map_ok(move |page| {
         after = page
             .examined
             .and_then(|it| it.last_id)

@@ -1,18 +1,19 @@
-//! Serves each connection with a tonic server of its own. tonic keeps all connections of a server on one
-//! thread, and can shut them down gracefully only all together.
+//! Gives each connection to a thread, and its calls to the routes.
 
 use std::pin::pin;
 
-use futures::{Stream, StreamExt, stream};
+use axum::Router;
+use axum::extract::Request;
+use futures::{FutureExt, Stream, StreamExt};
 use port_common::deadline::Deadline;
+use port_common::http2::{self, RequestBody};
 use tls::Policy;
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
-use tonic::service::interceptor::InterceptorLayer;
-use tonic::transport::Server;
+use tower::ServiceExt;
 
 use super::accept::{Accepted, Connection};
 use super::authority::AnyAuthority;
@@ -26,40 +27,42 @@ pub(super) async fn serve_all(
     routes: Routes,
     stopping: &CancellationToken,
 ) {
-    let routes = routes.prepare();
+    let router = routes.prepare().into_axum_router();
     let servers = TaskTracker::new();
     {
         let mut sockets = pin!(sockets.take_until(stopping.cancelled()));
         for thread in threads.iter().cycle() {
             let Some(socket) = sockets.next().await else { break };
-            servers.spawn_on(serve(socket, tls.clone(), routes.clone(), stopping.clone()), thread);
+            servers.spawn_on(serve(socket, tls.clone(), router.clone(), stopping.clone()), thread);
         }
     }
     servers.close();
     servers.wait().await;
 }
 
-async fn serve(socket: Accepted, tls: Policy, routes: Routes, stopping: CancellationToken) {
+async fn serve(socket: Accepted, tls: Policy, router: Router, stopping: CancellationToken) {
     let connection = match stopping.run_until_cancelled(Connection::open(socket, tls)).await {
         Some(Ok(connection)) => connection,
         Some(Err(error)) => return tracing::debug!(%error, "refused a gRPC connection"),
         None => return,
     };
-    let closed = connection.closed.token().clone();
-    let sent_away = connection.sent_away.clone();
-    let shut_down = async {
+    let info = connection.info();
+    let go_away = async {
         tokio::select! {
             () = stopping.cancelled() => {}
-            () = closed.cancelled() => {}
-            _ = futures::future::join(sent_away.cancelled(), sleep(CUT_OFF_CONNECTION_AGE)) => {}
+            () = info.filled.cancelled() => {}
+            _ = futures::future::join(info.sent_away.cancelled(), sleep(CUT_OFF_CONNECTION_AGE)) => {}
         }
     };
-    // The end of this stream would shut the server down.
-    let incoming =
-        stream::iter([std::io::Result::Ok(AnyAuthority::new(connection))]).chain(stream::pending());
-    // The deadline counts from here. Layers inside the router run only when the call gets its turn.
-    let server = limits::apply(Server::builder()).layer(InterceptorLayer::new(Deadline::attach));
-    if let Err(error) = server.serve_with_incoming_shutdown(routes, incoming, shut_down).await {
-        tracing::warn!(%error, "cannot serve a gRPC connection");
+    let respond = |mut request: Request<RequestBody>| {
+        // The deadline counts from here. Layers inside the router run only when the call gets its turn.
+        Deadline::attach(&mut request);
+        request.extensions_mut().insert(info.clone());
+        router.clone().oneshot(request).map(|Ok(response)| response)
+    };
+    let limits = limits::of_connection();
+    if let Err(error) = http2::serve(AnyAuthority::new(connection), &limits, go_away, respond).await
+    {
+        tracing::debug!(%error, "a gRPC connection has failed");
     }
 }

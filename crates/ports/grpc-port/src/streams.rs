@@ -1,10 +1,8 @@
 //! The service `weir.v1.Streams`: append, schedule, read, remove, describe.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use base::ShardId;
-use futures::Stream;
 use port_common::backend::Backend;
 use port_common::deadline::{Deadline, reply_before};
 use port_common::failure::{
@@ -20,13 +18,11 @@ use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::streams_server::Streams;
 
-use super::framing::{BodySlot, respond};
+use super::framing::{BodySlot, Responses, respond};
+use super::heartbeat::Heartbeats;
 use super::options::Options;
 use super::{append_many, convert, defaults, list, range};
 use crate::tokens;
-
-/// The response stream of a call.
-pub(super) type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// The implementation of `weir.v1.Streams`. The gRPC server calls it, and the simulation calls it
 /// directly.
@@ -205,8 +201,9 @@ impl Streams for StreamsService {
         }
         let service = self.of(&request);
         let slot = BodySlot::of(&request);
+        let heartbeats = Heartbeats::asked_for(request.get_ref().heartbeat_ms);
         let (reading, after) = range::Reading::tail(request.into_inner(), &service).await?;
-        Ok(respond(slot, Box::pin(range::tail_responses(service, reading, after))))
+        Ok(respond(slot, Box::pin(range::tail_responses(service, reading, after, heartbeats))))
     }
 
     async fn describe(

@@ -144,10 +144,10 @@ async fn each_thread_serves_one_of_as_many_connections() {
     let mut clients = Vec::new();
     for thread in threads.workers() {
         let tasks_count = || thread.metrics().num_alive_tasks();
-        assert!(tasks_count() <= 1, "the thread has no connection yet");
+        assert_eq!(tasks_count(), 0, "the thread has no connection yet");
         let mut client = server.streams().await;
         client.append(append("orders", "1")).await.unwrap();
-        assert!(tasks_count() > 1, "the thread has its server and the connection");
+        assert!(tasks_count() > 0, "the thread has the connection");
         clients.push(client);
     }
 }

@@ -1,7 +1,7 @@
-//! Limits the calls of a connection that may wait without end.
+//! Keeps the calls that may wait without end from filling their connection.
 //!
 //! At HTTP/2's own limit a client queues new calls silently. Behind calls that never end, they would
-//! hang. So such calls are refused before they reach that limit.
+//! hang. So before that limit the client gets a `GOAWAY`: clients and proxies then open another connection.
 
 use std::sync::Arc;
 
@@ -10,13 +10,11 @@ use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use http_body_util::BodyExt;
-use port_common::failure::{CallFailure, Code};
 use port_common::metrics::{self, Port};
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::accept::ConnectionInfo;
-use super::limits::WAITING_CALLS_MAX;
 
 /// The methods whose calls last as long as their client likes.
 pub(super) const METHODS: [&str; 5] = [
@@ -35,9 +33,11 @@ pub(super) async fn admit(request: Request, next: Next) -> Response {
     let Some(connection) = request.extensions().get::<ConnectionInfo>() else {
         return next.run(request).await;
     };
-    let Ok(place) = Arc::clone(&connection.waiting_places).try_acquire_owned() else {
-        return Status::from(too_many()).into_http();
-    };
+    // Calls that the client began before it got the `GOAWAY` are served without a place.
+    let place = Arc::clone(&connection.waiting_places).try_acquire_owned();
+    if connection.waiting_places.available_permits() == 0 {
+        connection.filled.cancel();
+    }
     let response = next.run(request).await;
     // A call that has failed has its status in the headers, which must stay its last frame.
     if response.headers().contains_key(Status::GRPC_STATUS) {
@@ -57,12 +57,4 @@ pub(super) async fn time(request: Request, next: Next) -> Response {
     let response = next.run(request).await;
     metrics::observe_request(Port::Grpc, began.map(|began| began.elapsed()));
     response
-}
-
-fn too_many() -> CallFailure {
-    let message = format!(
-        "this connection has {WAITING_CALLS_MAX} open calls of Tail, Consume, Fetch and AppendMany; \
-         end some, or open another connection"
-    );
-    CallFailure::refused(Code::ResourceExhausted, "TOO_MANY_CALLS", message)
 }

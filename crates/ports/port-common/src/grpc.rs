@@ -9,6 +9,7 @@ use weir_proto::v1;
 
 use crate::backend::Backend;
 use crate::failure::{CallFailure, Code};
+use crate::metrics::{Port, observe_failure};
 use crate::permit::Permit;
 
 const DOMAIN: &str = "weir";
@@ -46,8 +47,10 @@ impl From<Code> for tonic::Code {
     }
 }
 
+/// Every error of a call passes here on its way to the client, and is counted.
 impl From<CallFailure> for Status {
     fn from(failure: CallFailure) -> Self {
+        observe_failure(Port::Grpc, &failure);
         let mut details =
             ErrorDetails::with_error_info(failure.reason(), DOMAIN, failure.metadata());
         if failure.retry_delay().is_some() {
@@ -57,8 +60,10 @@ impl From<CallFailure> for Status {
     }
 }
 
+/// Counts the error, as the conversion to a `Status` does.
 impl From<CallFailure> for v1::Failure {
     fn from(failure: CallFailure) -> Self {
+        observe_failure(Port::Grpc, &failure);
         v1::Failure {
             metadata: failure.metadata(),
             code: tonic::Code::from(failure.code()) as i32,

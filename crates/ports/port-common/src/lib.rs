@@ -10,6 +10,7 @@ pub mod append;
 mod audit_line;
 pub mod backend;
 pub mod checks;
+pub mod dead_letters;
 pub mod deadline;
 mod defaults;
 pub mod descriptors;
@@ -19,6 +20,8 @@ pub mod follower;
 pub mod group;
 #[cfg(feature = "grpc")]
 mod grpc;
+pub mod heartbeat;
+pub mod http2;
 mod lifetime;
 pub mod limits;
 pub mod linger;

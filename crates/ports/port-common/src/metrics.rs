@@ -6,13 +6,17 @@ mod disk;
 mod facts;
 pub mod figures;
 mod groups;
+mod losses;
 mod metered;
 mod metric;
 mod observations;
 mod page;
+mod refusals;
 mod series;
+mod subjects;
 mod table;
 mod text;
+mod troubles;
 
 pub use busiest::Busiest;
 pub use disk::TimedDisk;
@@ -20,13 +24,16 @@ pub use facts::{Facts, resident_bytes};
 pub use groups::{Groups, reached_pending_max};
 pub use metered::MeteredShards;
 pub use observations::{
-    CERTIFICATE_EXPIRY, LATENCY_BOUNDS, Port, observe_backup, observe_request, observe_requests,
+    CERTIFICATE_EXPIRY, LATENCY_BOUNDS, STARTED_AT, observe_backup, observe_request,
+    observe_requests,
 };
 pub use observations::{
-    last_backup_s, observe_connection_closed, observe_connection_opened,
-    observe_connection_refused, observe_dropped_log_line, observe_good_backup,
+    last_backup_s, observe_connection_closed, observe_connection_opened, observe_dropped_log_line,
+    observe_good_backup,
 };
 pub use page::page;
+pub use refusals::{observe_connection_refused, observe_error_reply, observe_failure};
+pub use subjects::Port;
 use table::METRICS;
 use text::Page;
 
@@ -44,7 +51,7 @@ pub fn render(facts: Option<&Facts>, groups: &Groups) -> String {
 pub fn render_not_ready() -> String {
     let mut page = Page::default();
     let ready = METRICS.iter().filter(|metric| matches!(metric.source, metric::Source::Ready));
-    ready.for_each(|metric| metric.show(&mut page, None, &[]));
+    ready.for_each(|metric| metric.show(&mut page, None, &Default::default()));
     page.into_text()
 }
 

@@ -25,6 +25,17 @@ impl Backend {
         start: EntryId,
         end: EntryId,
     ) -> Result<u64, CallFailure> {
+        self.count_range(key, start, end, Barrier::Needed).await
+    }
+
+    /// As [`Backend::count_entries`], for a caller that may have passed a barrier of the shard.
+    pub(crate) async fn count_range(
+        &self,
+        key: Bytes,
+        start: EntryId,
+        end: EntryId,
+        barrier: Barrier,
+    ) -> Result<u64, CallFailure> {
         let format = self.shards.format();
         if !format.has(Feature::RulesV13) {
             let too_old =
@@ -33,7 +44,7 @@ impl Backend {
         }
         let range =
             Query::Range { key, start, end, count: None, reverse: false, trimmed_up_to: None };
-        match self.read_and_hold(range, ReplyKind::Page(1), Barrier::Needed).await?.0 {
+        match self.read_and_hold(range, ReplyKind::Page(1), barrier).await?.0 {
             Reply::Entries(entries) => Ok(entries.len() as u64),
             Reply::LongRange { entries, rest } => Ok(entries.len() as u64 + rest.count),
             _ => Err(CallFailure::unexpected_reply("a range")),

@@ -20,6 +20,7 @@ use shard_api::client_memory::SMALL_BYTES;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::dispatch::Progress;
 use crate::dispatch::blocking_read::Unblock;
 use crate::limits;
 use crate::session::ClientState;
@@ -201,16 +202,17 @@ impl<S: Socket> Connection<S> {
         if let Some(how) = self.session.client.inbox.take_unblock() {
             self.replies.unblock(how);
         }
-        // Any other request is answered soon, and the requests that the socket still has must run then.
-        if self.is_input_full() && self.replies.is_blocked() && self.stream.has_ended() {
+        let progress = self.replies.progress();
+        // A full buffer hides the end of the input. Only behind a blocked request may the unread requests be dropped.
+        if self.is_input_full() && progress == Progress::Blocked && self.stream.has_ended() {
             self.phase.close();
         }
-        if self.phase.is_closing() && self.replies.is_blocked() {
+        if self.phase.is_closing() && progress == Progress::Blocked {
             // Nobody waits for the requests behind the blocking one.
             self.quit();
         }
         let is_node_stopping = self.phase.drain_deadline().is_some();
-        if is_node_stopping || self.phase.is_closing() && !self.replies.is_counting_replicas() {
+        if is_node_stopping || self.phase.is_closing() && progress != Progress::CountingReplicas {
             self.replies.unblock(Unblock::Timeout);
         }
     }

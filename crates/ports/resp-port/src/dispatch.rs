@@ -33,7 +33,7 @@ mod whole_read;
 
 use blocking_read::{BlockingRead, StreamRead, Unblock};
 use fan_out::{FanOut, ShardAnswer, propose_read, split, split_in_order, split_streams};
-use group_read_probe::{GroupReadProbe, Reading};
+use group_read_probe::{GroupReadProbe, Proposal};
 use merge::Merge;
 use replica_wait::ReplicaWait;
 use scan::Scan;
@@ -59,6 +59,16 @@ pub(crate) enum PendingAnswer {
     SlotKeys(SlotKeys),
     Watch(Pending, Vec<Bytes>, WatchedKeys),
     Settings(Pending),
+}
+
+/// What a request is doing at the moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    Running,
+    /// A WAIT that may yet get its count at once.
+    CountingReplicas,
+    /// A read that has found nothing, or a WAIT that lacks followers.
+    Blocked,
 }
 
 impl PendingAnswer {
@@ -243,14 +253,13 @@ impl PendingAnswer {
             || matches!(self, Self::One(pending) | Self::Logged(pending) if pending.is_deferred())
     }
 
-    /// Whether the request is blocked at this moment: a read that found nothing, or a WAIT that lacks followers.
-    pub(crate) fn is_blocked(&self) -> bool {
-        matches!(self, Self::Replicas(wait) if wait.is_blocked()) || self.blocked_read().is_some()
-    }
-
-    /// Whether the request is a WAIT that may yet get its count at once.
-    pub(crate) fn is_counting_replicas(&self) -> bool {
-        matches!(self, Self::Replicas(wait) if !wait.is_blocked())
+    pub(crate) fn progress(&self) -> Progress {
+        match self {
+            Self::Replicas(wait) if !wait.is_blocked() => Progress::CountingReplicas,
+            Self::Replicas(_) => Progress::Blocked,
+            _ if self.blocked_read().is_some() => Progress::Blocked,
+            _ => Progress::Running,
+        }
     }
 
     /// The read that found nothing and blocks at this moment.
@@ -325,8 +334,8 @@ impl Future for PendingAnswer {
                 Self::Replicas(wait) => return wait.poll(context),
                 Self::SlotKeys(keys) => return keys.poll(context),
                 Self::Probe(probe) => match ready!(probe.poll(context)) {
-                    Ok(Reading::AtOnce(reads)) => *self = Self::Many(reads),
-                    Ok(Reading::Sequential(read)) => *self = Self::Sequential(read),
+                    Ok(Proposal::AtOnce(reads)) => *self = Self::Many(reads),
+                    Ok(Proposal::Sequential(read)) => *self = Self::Sequential(read),
                     Err(outcome) => return Poll::Ready(outcome),
                 },
             }

@@ -34,6 +34,11 @@ pub(super) enum Admission {
     Spare,
 }
 
+/// An extension of a response with `Connection: close`: an HTTP/2 connection need only end once it is idle. It carries
+/// many requests at a time, and Chromium fails those whose connections keep closing under them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CloseWhenIdle;
+
 pub(super) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, peer: Peer, router: Router) {
     let socket = Socket::new(stream);
     let sending = Sending::default();

@@ -28,7 +28,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::params::Params;
-use super::site::{Site, status_of};
+use super::site::{Site, counted_status_of};
 use changes::Next;
 use history::{History, OwnFigures};
 use login::{KnownBy, Login};
@@ -310,7 +310,7 @@ fn no_such_page() -> CallFailure {
 
 /// Renders the error page. For a server error, the page also lists the cluster's problems.
 fn failed(failure: &CallFailure, problems: &[ProblemRecord]) -> Page {
-    let status = status_of(failure);
+    let status = counted_status_of(failure);
     let body = html! {
         div #failure { (parts::failure(failure)) }
         @if status.is_server_error() { (parts::problems(problems)) }

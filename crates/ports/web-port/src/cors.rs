@@ -12,16 +12,16 @@ pub(super) fn listed_origin(headers: &HeaderMap, origins: &[String]) -> Option<H
     origins.iter().any(is_it).then(|| origin.clone())
 }
 
-/// The response to a CORS preflight request, with which a browser asks what a page may send.
-pub(super) fn preflight() -> Response {
-    let names = "Authorization, Cache-Control, Content-Type, Idempotency-Key, If-Match, If-None-Match, \
-                 Last-Event-ID";
+/// The response to a CORS preflight request, with which a browser asks what a page may send. The page of a listed origin may
+/// send any header, such as those that its tracing library adds.
+pub(super) fn preflight(request: &HeaderMap) -> Response {
+    let names = request.get_all(header::ACCESS_CONTROL_REQUEST_HEADERS).iter();
+    let names = names.map(|it| (header::ACCESS_CONTROL_ALLOW_HEADERS, it.clone()));
     let headers = [
         (header::ACCESS_CONTROL_ALLOW_METHODS, "DELETE, GET, POST, PUT"),
-        (header::ACCESS_CONTROL_ALLOW_HEADERS, names),
         (header::ACCESS_CONTROL_MAX_AGE, "600"),
     ];
-    (StatusCode::NO_CONTENT, headers).into_response()
+    (StatusCode::NO_CONTENT, HeaderMap::from_iter(names), headers).into_response()
 }
 
 /// Lets the pages of `origin` read the response with these headers.

@@ -39,7 +39,7 @@ use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use connection::{Admission, Peer};
+use connection::{Admission, CloseWhenIdle, Peer};
 use console::Console;
 use listener::Listener;
 pub use pages::Pages;
@@ -132,12 +132,14 @@ async fn web(
     let origin = cors::listed_origin(request.headers(), &settings.origins).filter(|_| is_api);
     let holds_token = is_api && api::has_token(&request);
     let mut response = match admit(&pages, peer) {
-        _ if origin.is_some() && request.method() == Method::OPTIONS => cors::preflight(),
+        _ if origin.is_some() && request.method() == Method::OPTIONS => {
+            cors::preflight(request.headers())
+        }
         Ok(console) if is_api => api::serve(console.site(), peer.address, request).await,
         Ok(console) => console.serve(peer.address, request).await,
         Err(failure) if is_api => api::refuse(&request.into_parts().0, &failure),
         Err(failure) => {
-            (site::status_of(&failure), format!("{}\n", failure.message())).into_response()
+            (site::counted_status_of(&failure), format!("{}\n", failure.message())).into_response()
         }
     };
     if let Some(console) = pages.console() {
@@ -147,10 +149,14 @@ async fn web(
     metrics::observe_request(Port::Http, Some(began.elapsed()));
     let is_unserved =
         matches!(response.status(), StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT);
-    let headers = response.headers_mut();
     let is_sent_away = is_unserved && pages.console().is_some_and(|it| it.site().sheds_clients());
     // The idle connections of browsers must not keep other clients out.
-    if is_sent_away || holds_token && peer.admission == Admission::Crowded {
+    let must_not_idle = holds_token && peer.admission == Admission::Crowded;
+    if must_not_idle && !is_sent_away {
+        response.extensions_mut().insert(CloseWhenIdle);
+    }
+    let headers = response.headers_mut();
+    if is_sent_away || must_not_idle {
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     if let Some(origin) = origin {
@@ -166,6 +172,7 @@ async fn web(
 /// Fails if the node is too full for this client, or doesn't serve clients at the moment.
 fn admit(pages: &Pages, peer: Peer) -> Result<&Arc<Console>, CallFailure> {
     if peer.admission == Admission::Spare {
+        metrics::observe_connection_refused(Port::Http);
         let message = "this node has too many HTTP connections; retry later, or raise \
                        limits.connections_max and the limit of open files";
         return Err(CallFailure::refused(Code::ResourceExhausted, "TOO_MANY_CONNECTIONS", message));

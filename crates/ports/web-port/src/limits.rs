@@ -35,8 +35,14 @@ pub(super) const SHORT_REQUESTS_SHARE: usize = 10;
 /// stays open while it is idle.
 pub(super) const CROWDED_SHARE: usize = 4;
 
+/// Replaces [`IDLE_TIMEOUT`] for such a connection with HTTP/2.
+pub(super) const CROWDED_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The open responses of one subject of tokens: enough for many tabs with several streams each.
 pub(super) const HOLDER_RESPONSES_MAX: usize = 100;
 
 /// The concurrent requests of one HTTP/2 connection. Chromium uses no more.
 pub(super) const HTTP2_REQUESTS_MAX: u32 = 256;
+
+/// The bytes of request bodies that an HTTP/2 client may send before they are read.
+pub(super) const HTTP2_WINDOW_BYTES: u32 = 1 << 20;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use port_common::descriptors::{ConnectionKind, leaves_reserve};
+use port_common::metrics::{self, Port};
 use tls::{Policy, Protocol};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -57,6 +58,8 @@ impl Listener {
                 self.make_room_for_spare();
                 let serving = self.serve(socket, Peer { address, admission: Admission::Spare });
                 self.spares.push_back(tokio::spawn(serving));
+            } else {
+                metrics::observe_connection_refused(Port::Http);
             }
         }
     }

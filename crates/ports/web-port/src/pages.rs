@@ -2,14 +2,17 @@
 //! data.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use base::{Clock, NodeId};
 use node_config::Config;
 use port_common::access::Access;
 use port_common::access::denials::FAILED_LOGIN;
+use port_common::backend::Backend;
 use port_common::metrics::figures::Figures;
-use port_common::metrics::{Busiest, Facts, Groups, MeteredShards};
+use port_common::metrics::{Busiest, Facts, Groups, MeteredShards, STARTED_AT};
+use shard_api::board::ProblemBoard;
 use shard_api::problem::Diagnosis;
 use shard_api::{Management, NodeStatus, Shards};
 use tokio::sync::{Mutex, watch};
@@ -27,6 +30,8 @@ pub struct Pages {
     pub access: Arc<Access>,
     /// Why a node that is configured by name is waiting, before it has opened its data.
     pub obstacle: watch::Sender<Option<Obstacle>>,
+    /// The problems that the node finds outside its shards.
+    pub problems: ProblemBoard,
     /// Cancelled when the ports for clients close.
     pub stopping: CancellationToken,
     /// Has a receiver for each running request of the API and the console.
@@ -44,6 +49,8 @@ pub struct Pages {
 }
 
 struct Opened {
+    /// A node by name learns its id only when it opens its data.
+    id: NodeId,
     node: Arc<dyn Management>,
     /// The node's shards, wrapped for metrics.
     shards: Arc<dyn Shards>,
@@ -55,12 +62,14 @@ impl Pages {
         let security = &config.node.security;
         let is_trusted = (security.insecure || config.node.listen.http.ip().is_loopback())
             && !security.clients.policy.is_required();
+        STARTED_AT.store(clock.wall_ms() / 1000, Ordering::Relaxed);
         Self {
             opened: Arc::default(),
             groups: Arc::default(),
             busiest: Arc::default(),
             access: Arc::new(Access::new(security.password.clone(), Arc::clone(&clock))),
             obstacle: watch::Sender::default(),
+            problems: ProblemBoard::default(),
             stopping: CancellationToken::new(),
             running: watch::Sender::default(),
             asking_peers: Arc::default(),
@@ -79,9 +88,9 @@ impl Pages {
         let figures = self.figures_source(&node);
         let for_peers = figures.clone();
         node.serve_figures(Box::new(move || for_peers().map(|it| it.encode())));
+        let id = node.outline().node;
         let console = self.web.clone().map(|mut settings| {
-            // A node by name has learnt its id only now.
-            settings.node = node.outline().node;
+            settings.node = id;
             let site = Site::new(
                 settings,
                 node.clone(),
@@ -92,7 +101,7 @@ impl Pages {
             );
             Arc::new(Console::new(site, Arc::new(figures)))
         });
-        drop(self.opened.set(Opened { node, shards, console }));
+        drop(self.opened.set(Opened { id, node, shards, console }));
     }
 
     /// Returns a function that collects the node's figures. The node keeps that function, so the function
@@ -157,12 +166,14 @@ impl Pages {
         tokio::task::spawn_blocking(move || question(&*node)).await.ok()
     }
 
-    /// Refreshes the backlog metrics of consumer groups, and stops tracking the busiest streams if
+    /// Refreshes the metrics of consumer groups and the problems that they show, and stops tracking the busiest streams if
     /// nobody is looking at them any more.
     pub(super) async fn refresh(&self) {
-        let Some(Opened { node, shards, .. }) = self.opened.get() else { return };
+        let Some(Opened { id, node, shards, .. }) = self.opened.get() else { return };
         self.busiest.rest(self.clock.monotonic());
         let activity_of = |key: &[u8], group: &[u8]| node.activity_of(key, group);
-        self.groups.refresh(&**shards, activity_of, self.clock.wall_ms()).await;
+        let backend = Backend::new(shards.clone(), self.stopping.clone());
+        self.groups.refresh(&backend, activity_of, &*self.clock).await;
+        self.problems.set_of_metrics(self.groups.problems(*id));
     }
 }

@@ -10,7 +10,9 @@ use node_config::Config;
 use port_common::access::caller::Caller;
 use port_common::access::{Access, CURRENT_WITHIN};
 use port_common::backend::Backend;
+use port_common::dead_letters::{Counting, DeadLetterCounts};
 use port_common::failure::{CallFailure, Code};
+use port_common::metrics::{Port, observe_failure};
 use port_common::permit::Permit;
 use port_common::rights::Operation;
 use shard_api::problem::{Diagnosis, Problem, ProblemRecord};
@@ -49,6 +51,7 @@ pub(super) struct Site {
     places: Arc<Semaphore>,
     bodies: Bodies,
     holders: Holders,
+    dead_letters: DeadLetterCounts,
 }
 
 /// An HTTP caller that has been admitted to the API or the console.
@@ -97,6 +100,7 @@ impl Site {
         Self {
             places: Arc::new(Semaphore::new(settings.places_count)),
             holders: Holders::new(settings.places_count.div_ceil(2)),
+            dead_letters: DeadLetterCounts::default(),
             bodies: Bodies(shards.client_memory().clone()),
             backend: Backend::new(shards, stopping),
             settings,
@@ -104,6 +108,11 @@ impl Site {
             access,
             clock,
         }
+    }
+
+    /// Begins to count the dead letters of the groups on one page.
+    pub(super) fn count_dead_letters(&self) -> Counting<'_> {
+        self.dead_letters.begin(&self.backend)
     }
 
     pub(super) fn shard_of(&self, key: &[u8]) -> base::ShardId {
@@ -205,6 +214,12 @@ impl Client {
     pub(super) fn may_use(&self, operation: Operation, key: &[u8]) -> bool {
         self.may(operation, [operation.key(key)])
     }
+}
+
+/// As [`status_of`], for a page that shows the failure. Counts the error.
+pub(super) fn counted_status_of(failure: &CallFailure) -> StatusCode {
+    observe_failure(Port::Http, failure);
+    status_of(failure)
 }
 
 /// The status code that stands for a failure.

@@ -4,14 +4,16 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use parking_lot::Mutex;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response};
 use tonic::transport::{Channel, Error};
 use weir_proto::v1;
+
+use super::methods::KnownMethods;
 
 /// The cluster ids that a client tracks in order to keep its calls away from a wrong cluster.
 #[derive(Clone, Debug, Default)]
@@ -44,11 +46,12 @@ impl KnownClusters {
     }
 }
 
-/// The connection to a node. Each call on it sends and updates the client's [`KnownClusters`].
+/// The connection to a node. Each call on it uses and updates the client's [`KnownClusters`] and [`KnownMethods`].
 #[derive(Clone)]
 pub(crate) struct NodeChannel {
     pub(super) channel: Channel,
     pub(super) clusters: Arc<Mutex<KnownClusters>>,
+    pub(super) methods: Arc<Mutex<KnownMethods>>,
 }
 
 impl Service<Request<Body>> for NodeChannel {
@@ -63,11 +66,12 @@ impl Service<Request<Body>> for NodeChannel {
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         self.clusters.lock().add_to_request(request.headers_mut());
         let clusters = self.clusters.clone();
-        let learn = move |result: &Result<Response<Body>, Error>| {
-            if let Ok(response) = result {
-                clusters.lock().learn_from_response(response.headers());
-            }
+        let methods = self.methods.clone();
+        let uri = request.uri().clone();
+        let learn = move |response: Response<Body>| {
+            clusters.lock().learn_from_response(response.headers());
+            methods.lock().check(uri.path(), response)
         };
-        self.channel.call(request).inspect(learn).boxed()
+        self.channel.call(request).map_ok(learn).boxed()
     }
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Response, Status, Streaming};
 use weir_proto::v1;
@@ -16,6 +17,7 @@ use crate::connect::ChosenNode;
 use crate::delivery::{Receipt, Settlement};
 use crate::error::{Effect, NextStep, next_step};
 use crate::groups::about;
+use crate::heartbeat::Heartbeats;
 use crate::{ConsumerGroup, Delivery, Entry, Error, limits};
 
 struct Task {
@@ -29,6 +31,7 @@ struct Task {
     used: Credit,
     /// Settlements without a result, in the order in which they were sent.
     unanswered: VecDeque<Settlement>,
+    heartbeats: Heartbeats,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -46,6 +49,7 @@ struct Call {
     granted: Credit,
     /// Whether the node takes credit back on request. Older nodes ignore that.
     can_stop: bool,
+    heartbeat_ms: u32,
 }
 
 pub(super) async fn run(
@@ -62,6 +66,7 @@ pub(super) async fn run(
         settlements,
         used: Credit::default(),
         unanswered: VecDeque::new(),
+        heartbeats: Heartbeats::default(),
     };
     let result = task.run().await;
     if let Err(error) = &result {
@@ -91,6 +96,7 @@ impl Task {
             for settlement in &mut self.unanswered {
                 settlement.is_repeated = true;
             }
+            tracing::warn!(%error, "cannot receive from a node, trying again");
             self.group.client.leave(&node, leader.as_deref());
             let retries = retries.get_or_insert_with(|| Retries::new(&self.group.client));
             retries.pause(pause.or(Some(limits::PAUSE_FIRST)), error).await?;
@@ -117,27 +123,32 @@ impl Task {
             let consumer = self.options.name.clone();
             let message_bytes_max = limits::MESSAGE_BYTES_MAX as u64;
             let (requests, receiver) = unbounded_channel();
-            let first =
-                about!(self.group, ConsumeRequest { consumer, credit_bytes, message_bytes_max });
+            let heartbeat_ms = limits::HEARTBEAT_MS;
+            let first = about!(
+                self.group,
+                ConsumeRequest { consumer, credit_bytes, message_bytes_max, heartbeat_ms }
+            );
             drop(requests.send(first));
             let request = client.request(UnboundedReceiverStream::new(receiver));
             let mut responses = node.groups().consume(request).await?.into_inner();
-            let can_stop = next_response(&mut responses).await?.can_stop;
+            let v1::ConsumeResponse { can_stop, heartbeat_ms, .. } =
+                responses.message().await?.ok_or_else(ended_early)?;
             let granted = Credit { entries: 0, bytes: 1 };
-            Ok(Response::new(Call { node, requests, responses, granted, can_stop }))
+            Ok(Response::new(Call { node, requests, responses, granted, can_stop, heartbeat_ms }))
         };
-        client.call(Effect::Read, attempt).await
+        client.open(Instant::now() + client.0.timeout, &self.heartbeats, attempt).await
     }
 
     /// Uses a call until it fails or the consumer is done.
     async fn serve(&mut self, mut call: Call) -> Result<(), Status> {
+        self.heartbeats.begin(call.heartbeat_ms);
         self.send_from(0, &mut call);
         let mut new = Vec::new();
         let mut is_stopping = false;
         while !self.is_done() || call.may_deliver() {
             tokio::select! {
-                response = next_response(&mut call.responses) => {
-                    self.receive(response?, &mut call.granted);
+                response = self.heartbeats.next(&mut call.responses) => {
+                    self.receive(response?.ok_or_else(ended_early)?, &mut call.granted);
                 }
                 _ = self.settlements.recv_many(&mut new, limits::REQUEST_ITEMS) => {
                     let first_new = self.unanswered.len();
@@ -159,7 +170,7 @@ impl Task {
         // An older node may deliver until its call ends. The next call, which gets no credit, carries
         // the settlements that are left.
         drop(call.requests);
-        while let Some(response) = call.responses.message().await? {
+        while let Some(response) = self.heartbeats.next(&mut call.responses).await? {
             self.receive(response, &mut call.granted);
         }
         Ok(())
@@ -248,12 +259,9 @@ impl Call {
     }
 }
 
-/// Receives the next response of a call whose request stream is still open. It is an error if the node ends the
-/// call.
-async fn next_response(
-    responses: &mut Streaming<v1::ConsumeResponse>,
-) -> Result<v1::ConsumeResponse, Status> {
-    responses.message().await?.ok_or_else(|| Status::unavailable("the node ended the call"))
+/// The error for a call that the node has ended while its request stream was still open.
+fn ended_early() -> Status {
+    Status::unavailable("the node ended the call")
 }
 
 impl Credit {

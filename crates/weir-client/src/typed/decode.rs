@@ -1,15 +1,16 @@
 //! Reads a payload from fields. The type of each member decides whether `7` is a text or a number.
 //!
-//! serde reads the members of an enum with a tag or without one, and flattened members, before it knows their types. A field
-//! that looks like JSON is then JSON at first. If the type refuses that, as few such fields as possible are read as text.
+//! For flattened members, and for those of an enum that has an internal tag or none, serde reads the value before it knows the
+//! type. So a field that looks like JSON is *guessed* to be JSON. If the type then refuses the payload, it is read again, with as
+//! few of those fields as possible taken for text.
 
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use serde::Deserializer;
 use serde::de::value::{MapAccessDeserializer, MapDeserializer};
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny, IntoDeserializer, Visitor};
-use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::de::SliceRead;
 use serde_json::{Error, Result};
 
@@ -36,17 +37,20 @@ pub(super) fn data_of<T: DeserializeOwned>(fields: &[(Bytes, Bytes)]) -> Result<
     // Of fields with the same name, the first counts.
     let mut skipped = BTreeSet::from(HIDDEN.map(str::as_bytes));
     let visible = Vec::from_iter(fields.iter().filter(|(name, _)| skipped.insert(name)));
-    read(&visible, &[]).or_else(|error| read_with_texts(&visible).ok_or(error))
+    let has_guessed = Cell::new(false);
+    match read(&visible, &[], &has_guessed) {
+        Err(error) if has_guessed.get() => read_with_texts(&visible).ok_or(error),
+        result => result,
+    }
 }
 
 fn read_with_texts<T: DeserializeOwned>(fields: &[&(Bytes, Bytes)]) -> Option<T> {
-    let unclear =
-        Vec::from_iter((0..fields.len()).filter(|at| Field::of(&fields[*at].1).is_json()));
+    let unclear = Vec::from_iter((0..fields.len()).filter(|at| looks_like_json(&fields[*at].1)));
     let bytes: usize = fields.iter().map(|(name, value)| name.len() + value.len()).sum();
     let mut choices = VecDeque::from_iter(unclear.iter().map(|at| vec![*at]));
     for _ in 0..ATTEMPTS_MAX.min(ATTEMPTED_BYTES_MAX / bytes.max(1)) {
         let texts = choices.pop_front()?;
-        if let Ok(data) = read(fields, &texts) {
+        if let Ok(data) = read(fields, &texts, &Cell::default()) {
             return Some(data);
         }
         let later = unclear.iter().filter(|at| Some(*at) > texts.last());
@@ -54,17 +58,22 @@ fn read_with_texts<T: DeserializeOwned>(fields: &[&(Bytes, Bytes)]) -> Option<T>
         choices.extend(later.take(room).map(|at| [&texts[..], &[*at]].concat()));
     }
     // A flattened map of texts may have any number of them.
-    read(fields, &unclear).ok()
+    read(fields, &unclear, &Cell::default()).ok()
 }
 
 /// `texts` has the positions of the fields that are no JSON, in ascending order.
-fn read<T: DeserializeOwned>(fields: &[&(Bytes, Bytes)], texts: &[usize]) -> Result<T> {
+fn read<T: DeserializeOwned>(
+    fields: &[&(Bytes, Bytes)],
+    texts: &[usize],
+    has_guessed: &Cell<bool>,
+) -> Result<T> {
     let mut unread = fields.iter().enumerate();
     let current = Cell::new(None);
     let members = std::iter::from_fn(|| {
         current.set(unread.next());
         current.get().map(|(at, (name, value))| {
-            (Field::of(name), Field { bytes: value, is_text: texts.binary_search(&at).is_ok() })
+            let field = |bytes, is_text| Field { bytes, is_text, has_guessed };
+            (field(name, false), field(value, texts.binary_search(&at).is_ok()))
         })
     });
     T::deserialize(MapAccessDeserializer::new(MapDeserializer::new(members))).map_err(|error| {
@@ -83,22 +92,39 @@ struct Field<'de> {
     bytes: &'de [u8],
     /// Whether it is text, even if it looks like JSON.
     is_text: bool,
+    has_guessed: &'de Cell<bool>,
+}
+
+/// Texts and nulls are never stored as JSON.
+fn looks_like_json(bytes: &[u8]) -> bool {
+    !matches!(bytes.trim_ascii(), [b'"', ..] | b"null")
+        && serde_json::from_slice::<IgnoredAny>(bytes).is_ok()
+}
+
+/// The methods of `Deserializer` for the types that take no text, so that nothing is guessed.
+macro_rules! read_by_looks {
+    ($($method:ident($($argument:ty),*))*) => {$(
+        fn $method<V: Visitor<'de>>(self, $(_: $argument,)* visitor: V) -> Result<V::Value> {
+            self.by_looks(visitor)
+        }
+    )*};
 }
 
 impl<'de> Field<'de> {
-    fn of(bytes: &'de [u8]) -> Self {
-        Self { bytes, is_text: false }
-    }
-
     fn text(self) -> Result<&'de str> {
         str::from_utf8(self.bytes).map_err(Error::custom)
     }
 
-    /// Texts and nulls are never stored as JSON.
     fn is_json(self) -> bool {
-        !self.is_text
-            && !matches!(self.bytes.trim_ascii(), [b'"', ..] | b"null")
-            && serde_json::from_slice::<IgnoredAny>(self.bytes).is_ok()
+        !self.is_text && looks_like_json(self.bytes)
+    }
+
+    fn by_looks<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.text() {
+            Ok(_) if self.is_json() => self.as_json(|json| json.deserialize_any(visitor)),
+            Ok(text) => visitor.visit_borrowed_str(text),
+            Err(_) => visitor.visit_borrowed_bytes(self.bytes),
+        }
     }
 
     fn as_json<T>(
@@ -123,15 +149,17 @@ impl<'de> Deserializer<'de> for Field<'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.text() {
-            Ok(_) if self.is_json() => self.as_json(|json| json.deserialize_any(visitor)),
-            Ok(text) => visitor.visit_borrowed_str(text),
-            Err(_) => visitor.visit_borrowed_bytes(self.bytes),
-        }
+        self.has_guessed.set(true);
+        self.by_looks(visitor)
     }
 
-    forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 unit unit_struct seq tuple tuple_struct map struct
+    read_by_looks! {
+        deserialize_bool() deserialize_f32() deserialize_f64()
+        deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64()
+        deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64()
+        deserialize_unit() deserialize_unit_struct(&'static str) deserialize_seq()
+        deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize)
+        deserialize_map() deserialize_struct(&'static str, &'static [&'static str])
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {

@@ -4,8 +4,9 @@
 //! A redelivered entry gets a batch of its own, so that it cannot make other entries fail. After a failure the handler
 //! gets single entries, ever more rarely, until one succeeds. So an outage of its database uses up few deliveries.
 //!
-//! Bad entries must not look like an outage. So these probes are spread over the waiting entries, and after a success as many
-//! redelivered entries as a batch has may fail without a pause. An outage thus costs them no more deliveries than a failed batch does.
+//! Bad entries must not look like an outage, so these single entries, the probes, are spread over the waiting ones. After a
+//! success, as many redelivered entries as a batch has may fail without a pause. An outage then uses up no more deliveries than one
+//! failed batch does.
 
 use std::collections::VecDeque;
 use std::time::Duration;

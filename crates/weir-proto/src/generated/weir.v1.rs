@@ -3553,6 +3553,10 @@ pub struct Group {
     /// Unset if the group is not paused and has no blocked entries.
     #[prost(message, optional, tag = "13")]
     pub holds: ::core::option::Option<Holds>,
+    /// The entries of the dead-letter stream that this group has given up. A node counts a long stream over
+    /// several calls, and leaves this unset until it has finished. Servers before version 0.8.0 never set it.
+    #[prost(uint64, optional, tag = "14")]
+    pub own_dead_letters_count: ::core::option::Option<u64>,
 }
 /// The request of `CreateGroup`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3598,7 +3602,7 @@ pub struct DeclareGroupRequest {
     /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
-    /// The options to set. It may name none.
+    /// The options to set. If its `options` list none, they are those that differ from the default in its `policy`.
     #[prost(message, optional, tag = "5")]
     pub patch: ::core::option::Option<PolicyPatch>,
     /// Where a new group begins. If unset, at the start.
@@ -3940,7 +3944,7 @@ pub struct SettleResponse {
     #[prost(enumeration = "SettleResult", repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<i32>,
 }
-/// The names and `message_bytes_max` count in the first request of a call only.
+/// The names, `message_bytes_max` and `heartbeat_ms` count in the first request of a call only.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeRequest {
     /// The name of the stream.
@@ -3975,6 +3979,9 @@ pub struct ConsumeRequest {
     /// may arrive until a response has `stopped`.
     #[prost(bool, tag = "10")]
     pub stop: bool,
+    /// As in `TailRequest`. A heartbeat is an empty response.
+    #[prost(uint32, tag = "11")]
+    pub heartbeat_ms: u32,
 }
 /// A response of `Consume`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3998,6 +4005,9 @@ pub struct ConsumeResponse {
     /// As in `FetchResponse`.
     #[prost(message, optional, tag = "6")]
     pub retry_rules: ::core::option::Option<RetryRules>,
+    /// As in `TailResponse`.
+    #[prost(uint32, tag = "7")]
+    pub heartbeat_ms: u32,
 }
 /// The request of `ListPending`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6133,6 +6143,10 @@ pub struct TailRequest {
     /// Asks for a response with `caught_up`.
     #[prost(bool, tag = "8")]
     pub report_caught_up: bool,
+    /// Asks for a heartbeat: a response without news whenever the call was silent for this long. Behind a proxy,
+    /// which answers pings itself, only missing heartbeats show that the node is gone. 0 asks for none.
+    #[prost(uint32, tag = "9")]
+    pub heartbeat_ms: u32,
 }
 /// A response of `Tail`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6163,6 +6177,10 @@ pub struct TailResponse {
     /// Confirms `having`, `until` and `report_caught_up`, which servers before version 0.7.0 ignore.
     #[prost(bool, tag = "8")]
     pub knows_options: bool,
+    /// In the first response: the interval of heartbeats, which is at least 1,000. If it is 0, expect none: servers
+    /// before version 0.8.0 ignore the request.
+    #[prost(uint32, tag = "9")]
+    pub heartbeat_ms: u32,
 }
 /// The request of `Describe`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

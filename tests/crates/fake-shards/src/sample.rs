@@ -8,6 +8,8 @@ use streams::command::{
     Add, AddId, Command, DeliveryCommand, GroupCommand, GroupStart, ReadFrom, ReadGroup,
     ReadLimits, Receiver, Stamp, StreamCommand,
 };
+use streams::error::{Refusal, StringRefusal};
+use streams::reply::{Entry, Reply};
 
 use crate::FakeShards;
 
@@ -63,4 +65,29 @@ fn contents() -> Vec<Command> {
         }),
         add("t", EntryId::MAX, &["f", "v"]),
     ]
+}
+
+/// A refusal of each kind that the encoding knows, so that a new one is in the list by itself.
+pub fn every_refusal() -> Vec<Refusal> {
+    let encoded = Reply::<Entry>::Refused(Refusal::NoKey).encode();
+    let before_tag = &encoded[..encoded.len() - 1];
+    let mut all = Vec::new();
+    for tag in 0..=u8::MAX {
+        // The first byte of the fields may be a tag, too. The others are zeros, which are empty names.
+        let with_fields = |first: u8| {
+            let fields = [&[first][..], &[0; 16]].concat();
+            (0..=fields.len()).find_map(|length| {
+                let bytes = [before_tag, &[tag], &fields[..length]].concat();
+                match Reply::<Entry>::decode(&bytes.into()) {
+                    Ok(Reply::Refused(refusal)) => Some(refusal),
+                    _ => None,
+                }
+            })
+        };
+        let mut of_tag = Vec::from_iter((0..=u8::MAX).filter_map(with_fields));
+        of_tag.dedup();
+        all.extend(of_tag);
+    }
+    assert!(all.contains(&Refusal::NoKey) && all.contains(&Refusal::String(StringRefusal::Full)));
+    all
 }

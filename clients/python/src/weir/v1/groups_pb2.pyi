@@ -147,7 +147,7 @@ class Position(_message.Message):
     def __init__(self, start: bool = ..., end: bool = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., time_ms: _Optional[int] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ("name", "name_bytes", "policy", "consumers_count", "pending_count", "lag", "last_delivered_id", "dead_letters_count", "dead_letter_blocked", "lost_count", "stream", "stream_bytes", "holds")
+    __slots__ = ("name", "name_bytes", "policy", "consumers_count", "pending_count", "lag", "last_delivered_id", "dead_letters_count", "dead_letter_blocked", "lost_count", "stream", "stream_bytes", "holds", "own_dead_letters_count")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NAME_BYTES_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
@@ -161,6 +161,7 @@ class Group(_message.Message):
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     HOLDS_FIELD_NUMBER: _ClassVar[int]
+    OWN_DEAD_LETTERS_COUNT_FIELD_NUMBER: _ClassVar[int]
     name: str
     name_bytes: bytes
     policy: Policy
@@ -174,7 +175,8 @@ class Group(_message.Message):
     stream: str
     stream_bytes: bytes
     holds: Holds
-    def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., consumers_count: _Optional[int] = ..., pending_count: _Optional[int] = ..., lag: _Optional[int] = ..., last_delivered_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., dead_letters_count: _Optional[int] = ..., dead_letter_blocked: bool = ..., lost_count: _Optional[int] = ..., stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., holds: _Optional[_Union[Holds, _Mapping]] = ...) -> None: ...
+    own_dead_letters_count: int
+    def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., consumers_count: _Optional[int] = ..., pending_count: _Optional[int] = ..., lag: _Optional[int] = ..., last_delivered_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., dead_letters_count: _Optional[int] = ..., dead_letter_blocked: bool = ..., lost_count: _Optional[int] = ..., stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., holds: _Optional[_Union[Holds, _Mapping]] = ..., own_dead_letters_count: _Optional[int] = ...) -> None: ...
 
 class CreateGroupRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "policy", "position")
@@ -459,7 +461,7 @@ class SettleResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[SettleResult, str]]] = ...) -> None: ...
 
 class ConsumeRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "credit_entries", "credit_bytes", "settlements", "message_bytes_max", "stop")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "credit_entries", "credit_bytes", "settlements", "message_bytes_max", "stop", "heartbeat_ms")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
@@ -470,6 +472,7 @@ class ConsumeRequest(_message.Message):
     SETTLEMENTS_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     STOP_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
@@ -480,23 +483,26 @@ class ConsumeRequest(_message.Message):
     settlements: _containers.RepeatedCompositeFieldContainer[Settlement]
     message_bytes_max: int
     stop: bool
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., credit_entries: _Optional[int] = ..., credit_bytes: _Optional[int] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., message_bytes_max: _Optional[int] = ..., stop: bool = ...) -> None: ...
+    heartbeat_ms: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., credit_entries: _Optional[int] = ..., credit_bytes: _Optional[int] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., message_bytes_max: _Optional[int] = ..., stop: bool = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
 
 class ConsumeResponse(_message.Message):
-    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped", "retry_rules")
+    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped", "retry_rules", "heartbeat_ms")
     DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     RESULTS_FIELD_NUMBER: _ClassVar[int]
     CAN_STOP_FIELD_NUMBER: _ClassVar[int]
     STOPPED_FIELD_NUMBER: _ClassVar[int]
     RETRY_RULES_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
     deliveries: _containers.RepeatedCompositeFieldContainer[Delivery]
     ack_wait_ms: int
     results: _containers.RepeatedScalarFieldContainer[SettleResult]
     can_stop: bool
     stopped: bool
     retry_rules: RetryRules
-    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ...) -> None: ...
+    heartbeat_ms: int
+    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
 
 class ListPendingRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "idle_ms_min", "page_size", "page_token")

@@ -284,7 +284,7 @@ class Examined(_message.Message):
     def __init__(self, count: _Optional[int] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class TailRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "after", "message_bytes_max", "filter", "having", "until", "report_caught_up")
+    __slots__ = ("stream", "stream_bytes", "after", "message_bytes_max", "filter", "having", "until", "report_caught_up", "heartbeat_ms")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
@@ -293,6 +293,7 @@ class TailRequest(_message.Message):
     HAVING_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
     REPORT_CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     after: _types_pb2.EntryId
@@ -301,10 +302,11 @@ class TailRequest(_message.Message):
     having: str
     until: str
     report_caught_up: bool
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., message_bytes_max: _Optional[int] = ..., filter: _Optional[str] = ..., having: _Optional[str] = ..., until: _Optional[str] = ..., report_caught_up: bool = ...) -> None: ...
+    heartbeat_ms: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., message_bytes_max: _Optional[int] = ..., filter: _Optional[str] = ..., having: _Optional[str] = ..., until: _Optional[str] = ..., report_caught_up: bool = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
 
 class TailResponse(_message.Message):
-    __slots__ = ("entries", "after", "trimmed_id", "examined", "position_lost", "caught_up", "ended", "knows_options")
+    __slots__ = ("entries", "after", "trimmed_id", "examined", "position_lost", "caught_up", "ended", "knows_options", "heartbeat_ms")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     TRIMMED_ID_FIELD_NUMBER: _ClassVar[int]
@@ -313,6 +315,7 @@ class TailResponse(_message.Message):
     CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
     ENDED_FIELD_NUMBER: _ClassVar[int]
     KNOWS_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[_types_pb2.Entry]
     after: _types_pb2.EntryId
     trimmed_id: _types_pb2.EntryId
@@ -321,7 +324,8 @@ class TailResponse(_message.Message):
     caught_up: bool
     ended: bool
     knows_options: bool
-    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ..., position_lost: _Optional[_Union[PositionLost, _Mapping]] = ..., caught_up: bool = ..., ended: bool = ..., knows_options: bool = ...) -> None: ...
+    heartbeat_ms: int
+    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ..., position_lost: _Optional[_Union[PositionLost, _Mapping]] = ..., caught_up: bool = ..., ended: bool = ..., knows_options: bool = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
 
 class DescribeRequest(_message.Message):
     __slots__ = ("stream", "stream_text")

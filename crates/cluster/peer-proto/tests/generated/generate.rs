@@ -9,9 +9,12 @@ use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use prost_types::FileDescriptorProto;
 use protox::prost::Message;
 
 use crate::page;
+
+pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../proto");
 
 /// The page with the reference of the public API.
 pub(crate) const PAGE: &str =
@@ -33,20 +36,23 @@ pub(crate) fn committed(name: &str, owner: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(owner).join("src/generated").join(name)
 }
 
-/// Returns the reference of the public API.
-pub(crate) fn reference() -> Result<String, Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto");
+/// Compiles the public protos below `root`, in the order `types`, `streams`, `groups`, `cluster`.
+pub(crate) fn public_files(root: &Path) -> Result<Vec<FileDescriptorProto>, Box<dyn Error>> {
     let mut files = Vec::new();
     collect(&root.join("weir/v1"), &mut files)?;
-    let mut files = protox::compile(&files, [&root])?.file;
-    // `types`, `streams`, `groups`, `cluster`.
+    let mut files = protox::compile(&files, [root])?.file;
     files.sort_by(|one, other| other.name().cmp(one.name()));
-    Ok(page::of(&files))
+    Ok(files)
+}
+
+/// Returns the reference of the public API.
+pub(crate) fn reference() -> Result<String, Box<dyn Error>> {
+    Ok(page::of(&public_files(Path::new(ROOT))?))
 }
 
 /// Writes the generated files into an existing folder.
 pub(crate) fn write(folder: &Path) -> Result<(), Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto");
+    let root = PathBuf::from(ROOT);
     let mut files = Vec::new();
     collect(&root, &mut files)?;
     files.sort();

@@ -1,6 +1,6 @@
 //! Makes one list of problems from the reports of all nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base::NodeId;
 
@@ -20,6 +20,13 @@ const JUDGED: [ProblemKind; 5] = [
 /// The kinds that a node knows for certain even if it is cut off.
 const NEED_NO_MAJORITY: [ProblemKind; 2] = [ProblemKind::Fenced, ProblemKind::OtherCluster];
 
+/// The kinds of which each node may know other cases.
+const OF_GROUPS: [ProblemKind; 2] = [ProblemKind::EntriesLost, ProblemKind::BacklogFull];
+
+/// The kinds that name a node, but don't explain why it is not ready.
+const OF_CLIENTS: [ProblemKind; 2] =
+    [ProblemKind::ConnectionsRefused, ProblemKind::RequestsRefused];
+
 impl Reports {
     pub(super) fn problems(&self) -> Vec<Problem> {
         let mut all = self.findings.clone();
@@ -29,7 +36,7 @@ impl Reports {
         all.extend(self.of_shards());
         for (node, report) in &self.by_node {
             let explains = |it: &Problem| {
-                it.node == Some(*node)
+                it.node == Some(*node) && !OF_CLIENTS.contains(&it.kind)
                     || matches!(it.kind, ProblemKind::NoLeader | ProblemKind::Fenced)
             };
             if !report.is_ready && !all.iter().any(explains) {
@@ -69,7 +76,11 @@ impl Reports {
         // By node, with its own reports first. Problems of no node come last.
         all.sort_by_key(|(reporter, it)| (it.node.is_none(), it.node, it.node != Some(*reporter)));
         let mut first_reporters = BTreeMap::new();
+        let mut cases = BTreeSet::new();
         all.retain(|&(reporter, it)| {
+            if OF_GROUPS.contains(&it.kind) {
+                return cases.insert(it.cause.to_string());
+            }
             *first_reporters.entry((&it.kind, it.node)).or_insert(reporter) == reporter
         });
         all.into_iter().map(|(_, problem)| problem.clone()).collect()

@@ -1,5 +1,7 @@
 //! The kinds of problems, with their names in the gRPC API, in JSON and in metrics.
 
+use base::{Feature, Format};
+
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
         /// The kinds of problems. Causes come before their effects.
@@ -93,6 +95,14 @@ kinds! {
     /// A shard would stop if one zone failed, a node has no zone while others have one, or no node votes in
     /// the zone that leaders prefer.
     Zone = "zone",
+    /// A node has lately refused connections of clients.
+    ConnectionsRefused = "connections_refused",
+    /// A node keeps refusing requests for lack of room.
+    RequestsRefused = "requests_refused",
+    /// Entries were lately removed before their group had handled them.
+    EntriesLost = "entries_lost",
+    /// A group has reached its MAXBACKLOG.
+    BacklogFull = "backlog_full",
     /// A rejected entry holds back others of its group.
     RejectedEntry = "rejected_entry",
     /// An unfinished entry keeps retention from removing the finished ones behind it.
@@ -106,4 +116,13 @@ kinds! {
     RequestIdsDropped = "request_ids_dropped",
     /// A client has lately sent a command or a script, or selected a database, that only Redis has.
     Unsupported = "unsupported",
+}
+
+impl ProblemKind {
+    /// Whether a node may tell its peers of such a problem. An older one would show the names in it to every user.
+    pub fn is_for_peers(&self, format: Format) -> bool {
+        use ProblemKind::{BacklogFull, ConnectionsRefused, EntriesLost, RequestsRefused};
+        format.has(Feature::TroubleFigures)
+            || !matches!(self, ConnectionsRefused | RequestsRefused | EntriesLost | BacklogFull)
+    }
 }

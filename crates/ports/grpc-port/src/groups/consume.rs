@@ -6,9 +6,9 @@
 
 use std::mem::take;
 
+use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::{BoxStream, FuturesOrdered};
-use futures::{Stream, StreamExt};
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
 use port_common::group::settle::Settling;
@@ -19,6 +19,8 @@ use weir_proto::v1;
 use super::deliver::{Client, Fetching};
 use super::messages;
 use crate::convert::fields_bytes;
+use crate::framing::Responses;
+use crate::heartbeat::Heartbeats;
 use crate::limits::{RUST_CLIENT_MESSAGE_BYTES, SETTLING_MAX};
 
 type Requests = BoxStream<'static, Result<v1::ConsumeRequest, Status>>;
@@ -53,7 +55,7 @@ pub(super) async fn start(
     mut first: v1::ConsumeRequest,
     requests: Requests,
     message_bytes_default: usize,
-) -> Result<impl Stream<Item = Result<v1::ConsumeResponse, Status>>, CallFailure> {
+) -> Result<Responses<v1::ConsumeResponse>, CallFailure> {
     // Also shows that this node reaches a majority, before the call is accepted.
     let ack_wait_ms = group.status().await?.policy.and_then(|it| it.ack_wait_ms).unwrap_or(0);
     // Only `weir-client` opens a call with this credit. Its first release states no limit.
@@ -71,12 +73,19 @@ pub(super) async fn start(
         end: None,
     };
     call.client.recipient = call.client.recipient.in_lasting_call();
+    let heartbeats = Heartbeats::asked_for(first.heartbeat_ms);
     call.receive(first)?;
-    let accepted = v1::ConsumeResponse { ack_wait_ms, can_stop: true, ..Default::default() };
+    let accepted = v1::ConsumeResponse {
+        ack_wait_ms,
+        can_stop: true,
+        heartbeat_ms: heartbeats.interval_ms,
+        ..Default::default()
+    };
     let rest = futures::stream::try_unfold(call, |mut call| async move {
         Ok(call.next_response().await?.map(|response| (response, call)))
     });
-    Ok(futures::stream::iter([Ok(accepted)]).chain(rest))
+    let responses = futures::stream::iter([Ok(accepted)]).chain(rest).boxed();
+    Ok(heartbeats.add_to(responses, v1::ConsumeResponse::default()))
 }
 
 impl Consume {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use port_common::backend::Backend;
 use port_common::checks;
+use port_common::dead_letters::Counting;
 use port_common::failure::{CallFailure, Code};
 use port_common::group::GroupCall;
 use port_common::group::workers::has_no_worker;
@@ -88,6 +89,7 @@ async fn lacks_worker(call: &GroupCall, holds: &Holds) -> Result<bool, CallFailu
 /// are held back.
 pub(super) async fn described(
     backend: &Backend,
+    counting: &Counting<'_>,
     key: &Bytes,
     status: GroupStatus,
 ) -> Result<v1::Group, CallFailure> {
@@ -98,7 +100,8 @@ pub(super) async fn described(
         Err(failure) => return Err(failure),
     };
     let holds = Some(message(holds)).filter(|it| *it != v1::Holds::default());
-    Ok(v1::Group { holds, ..messages::group(status) })
+    let own_dead_letters_count = counting.of_group(key, &status).await;
+    Ok(v1::Group { holds, own_dead_letters_count, ..messages::group(status) })
 }
 
 fn message(holds: Holds) -> v1::Holds {

@@ -8,6 +8,7 @@
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, TryStreamExt, stream};
 use port_common::backend::Backend;
+use port_common::dead_letters::{Counting, DeadLetterCounts};
 use port_common::failure::CallFailure;
 use port_common::rights::Operation;
 use streams::limits::PAGE_NAMES_BYTES;
@@ -23,8 +24,10 @@ const READS_AT_ONCE: usize = 128;
 
 pub(super) async fn groups(
     backend: &Backend,
+    dead_letters: &DeadLetterCounts,
     request: v1::ListGroupsRequest,
 ) -> Result<v1::ListGroupsResponse, CallFailure> {
+    let counting = &dead_letters.begin(backend);
     let count = convert::page_size(request.page_size);
     if request.all_streams {
         if !request.stream.is_empty() || !request.stream_bytes.is_empty() {
@@ -33,22 +36,26 @@ pub(super) async fn groups(
                 "set either `stream` or `all_streams`",
             ));
         }
-        return of_all_streams(backend, Position::of_token(request.page_token)?, count).await;
+        let start = Position::of_token(request.page_token)?;
+        let (groups, next) = of_all_streams(backend, start, count).await?;
+        return response(backend, counting, groups, next).await;
     }
     let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
     let page = backend.groups(&key, request.page_token, count).await?;
-    let groups = stream::iter(page.items).map(|status| holds::described(backend, &key, status));
+    let groups =
+        stream::iter(page.items).map(|status| holds::described(backend, counting, &key, status));
     Ok(v1::ListGroupsResponse {
         groups: groups.buffered(READS_AT_ONCE).try_collect().await?,
         next_page_token: page.next.unwrap_or_default(),
     })
 }
 
+/// The groups of one page, each with the key of its stream, and where the next page begins.
 async fn of_all_streams(
     backend: &Backend,
     start: Position,
     count: u64,
-) -> Result<v1::ListGroupsResponse, CallFailure> {
+) -> Result<(Vec<(Bytes, GroupStatus)>, Option<Position>), CallFailure> {
     backend.permit.check(Operation::ListStreams, [])?;
     let streams = backend.streams(Bytes::new(), start.key.clone(), count).await?;
     let with_groups = streams.items.into_iter().filter(|it| it.groups_count > 0);
@@ -65,18 +72,18 @@ async fn of_all_streams(
         for status in page.items {
             if groups.len() as u64 >= count || names_bytes >= PAGE_NAMES_BYTES {
                 let next = Position { key, group: status.info.name };
-                return response(backend, groups, Some(next)).await;
+                return Ok((groups, Some(next)));
             }
             let dead_letter = status.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
             names_bytes += key.len() + status.info.name.len() + dead_letter.map_or(0, Bytes::len);
             groups.push((key.clone(), status));
         }
         if let Some(group) = page.next {
-            return response(backend, groups, Some(Position { key, group })).await;
+            return Ok((groups, Some(Position { key, group })));
         }
     }
     let next = streams.next.map(|key| Position { key, group: Bytes::new() });
-    response(backend, groups, next).await
+    Ok((groups, next))
 }
 
 /// A page of a stream's groups. It is empty if the stream was deleted after it was listed.
@@ -104,10 +111,12 @@ fn page_of<E>(reply: Reply<E>) -> Result<Page<GroupStatus>, CallFailure> {
 /// A page of groups, each with the key of its stream.
 async fn response(
     backend: &Backend,
+    counting: &Counting<'_>,
     groups: Vec<(Bytes, GroupStatus)>,
     next: Option<Position>,
 ) -> Result<v1::ListGroupsResponse, CallFailure> {
-    let groups = stream::iter(groups).map(|(key, status)| with_stream(backend, key, status));
+    let groups =
+        stream::iter(groups).map(|(key, status)| with_stream(backend, counting, key, status));
     Ok(v1::ListGroupsResponse {
         groups: groups.buffered(READS_AT_ONCE).try_collect().await?,
         next_page_token: next.map(Position::token).unwrap_or_default(),
@@ -116,10 +125,11 @@ async fn response(
 
 async fn with_stream(
     backend: &Backend,
+    counting: &Counting<'_>,
     key: Bytes,
     status: GroupStatus,
 ) -> Result<v1::Group, CallFailure> {
-    let group = holds::described(backend, &key, status).await?;
+    let group = holds::described(backend, counting, &key, status).await?;
     let (stream, stream_bytes) = convert::text_or_bytes(key);
     Ok(v1::Group { stream, stream_bytes, ..group })
 }

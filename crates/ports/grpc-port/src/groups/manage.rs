@@ -24,13 +24,14 @@ pub(super) async fn declare(
     call: GroupCall,
     request: v1::DeclareGroupRequest,
 ) -> Result<v1::DeclareGroupResponse, CallFailure> {
+    let (patch, ignored) = policy::declared(request.patch.unwrap_or_default())?;
     let declaration = Declaration {
-        patch: policy::listed(request.patch.unwrap_or_default())?,
+        patch,
         start: start_of_new(request.position)?,
         keep_finished_ms: request.keep_finished_ms,
     };
     let Declared { is_new, warnings } = call.declare(declaration).await?;
-    Ok(v1::DeclareGroupResponse { created: is_new, warnings })
+    Ok(v1::DeclareGroupResponse { created: is_new, warnings: [ignored, warnings].concat() })
 }
 
 fn start_of_new(position: Option<v1::Position>) -> Result<GroupStart, CallFailure> {

@@ -33,6 +33,31 @@ pub(super) fn listed(patch: v1::PolicyPatch) -> Result<PolicyPatch, CallFailure>
     patch_of(&patch.policy.unwrap_or_default(), options.into_iter())
 }
 
+/// Converts the patch of a declaration. If it lists no option, it sets those that its policy has. Otherwise the second
+/// result has a warning for each such option that it doesn't list.
+pub(super) fn declared(patch: v1::PolicyPatch) -> Result<(PolicyPatch, Vec<String>), CallFailure> {
+    let policy = patch.policy.clone().unwrap_or_default();
+    // An `ack_wait_ms` with the default value doesn't count by itself: Weir's libraries always send it.
+    let default = v1::Policy::default();
+    let is_set = |option: &PolicyOption| value(&policy, *option) != value(&default, *option);
+    let mut set = Vec::from_iter(PolicyOption::ALL.iter().copied().filter(is_set));
+    if patch.options.is_empty() {
+        if !set.is_empty() && policy.ack_wait_ms == Some(ACK_WAIT_MS_DEFAULT) {
+            set.push(PolicyOption::AckWait);
+        }
+        return Ok((patch_of(&policy, set.into_iter())?, Vec::new()));
+    }
+    let is_listed = |option: PolicyOption| patch.options.iter().any(|it| it == option.row().name);
+    // With a limit of deliveries, the library for Node.js also sends the usual dead-letter stream.
+    set.retain(|it| *it != PolicyOption::DeadLetter || !is_listed(PolicyOption::MaxDeliver));
+    let ignored = set.into_iter().filter(|it| !is_listed(*it));
+    let warning = |it: PolicyOption| {
+        format!("`{}` is ignored, because `patch.options` does not list it", it.row().name)
+    };
+    let warnings = ignored.map(warning).collect();
+    Ok((listed(patch)?, warnings))
+}
+
 fn patch_of(
     policy: &v1::Policy,
     named: impl Iterator<Item = PolicyOption>,

@@ -1,6 +1,9 @@
 //! The status code and details of every refusal and failure.
 
+use std::sync::Arc;
+
 use base::{Format, NodeId, ShardId};
+use port_common::metrics;
 use shard_api::{Outcome, ProposeError};
 use streams::error::Refusal;
 use streams::reply::Reply;
@@ -8,9 +11,11 @@ use tonic::Code;
 use tonic_types::StatusExt;
 use weir_proto::v1;
 use weir_proto::v1::append_request::Id;
+use weir_proto::v1::streams_server::Streams;
 use weir_proto::v1::trim::Keep;
 
 use super::{TestServer, append, in_time, info};
+use crate::StreamsService;
 
 #[track_caller]
 fn refused(refusal: Refusal) -> Outcome {
@@ -205,4 +210,40 @@ async fn a_change_of_the_nodes_says_none_only_if_it_was_refused() {
     let drain = v1::DrainNodeRequest { node_id: 3, undo: false };
     let unanswered = in_time(cluster.drain_node(drain)).await;
     assert_eq!(info(&unanswered.unwrap_err()).metadata["outcome"], "UNKNOWN");
+}
+
+/// The value of one series of the page `/metrics`; 0 if it is missing. With `prefix` cut short, the sum of several.
+fn metric(prefix: &str) -> u64 {
+    let page = metrics::render(Some(&metrics::Facts::default()), &metrics::Groups::default());
+    let lines = page.lines().filter(|line| line.starts_with(prefix));
+    lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+}
+
+#[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
+async fn every_refusal_is_counted_by_its_reason_and_by_a_cause_if_it_lies_with_the_cluster() {
+    let shards = super::cluster_rig::shards();
+    let metered =
+        metrics::MeteredShards::new(shards.clone(), Default::default(), Default::default());
+    let service = StreamsService::new(Arc::new(metered), &super::options(), Default::default());
+    let refusals = fake_shards::sample::every_refusal().into_iter().map(refused);
+    let errors = table().into_iter().map(|it| it.0).filter(Result::is_err);
+    for outcome in refusals.chain(errors) {
+        let fail = async || {
+            shards.script(outcome.clone());
+            service.append(tonic::Request::new(append("s", "v"))).await.unwrap_err()
+        };
+        let status = fail().await;
+        let reason = info(&status).reason;
+        let by_reason = format!("weir_errors_total{{port=\"grpc\",reason=\"{reason}\"}}");
+        let before = [metric(&by_reason), metric("weir_refusals_total{")];
+        fail().await;
+        assert!(metric(&by_reason) > before[0], "{outcome:?}");
+        let lies_with_cluster = reason != "ANSWER_TOO_LARGE"
+            && matches!(
+                status.code(),
+                Code::ResourceExhausted | Code::Unavailable | Code::DataLoss
+            );
+        assert!(!lies_with_cluster || metric("weir_refusals_total{") > before[1], "{outcome:?}");
+    }
 }

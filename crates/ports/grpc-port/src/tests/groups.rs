@@ -4,19 +4,22 @@
 use std::time::Duration;
 
 use base::EntryId;
+use futures::{StreamExt, stream};
 use streams::command::{Command, GroupCommand, GroupStart, SettlementCommand};
 use streams::delivery::{Action, Fetched, Token};
 use streams::reply::{Entry, Reply};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
 use tonic::{Code, Request};
 use weir_proto::v1;
 use weir_proto::v1::groups_client::GroupsClient;
 use weir_proto::v1::groups_server::Groups;
+use weir_proto::v1::streams_server::Streams;
 
 use super::cluster_rig::last_command;
-use super::{TestServer, in_time, info};
-use crate::GroupsService;
+use super::{TestServer, in_time, info, options};
+use crate::{GroupsService, StreamsService};
 
 fn fetch() -> v1::FetchRequest {
     v1::FetchRequest {
@@ -174,7 +177,79 @@ async fn groups_need_the_password() {
     let password = Some(node_config::Password::new("secret"));
     let access =
         port_common::access::Access::new(password, std::sync::Arc::new(base::SystemClock)).into();
-    let server = TestServer::with(super::Options { access, ..super::options() }).await;
+    let server = TestServer::with(super::Options { access, ..options() }).await;
     let status = GroupsClient::new(server.channel().await).fetch(fetch()).await.unwrap_err();
     assert_eq!(status.code(), Code::Unauthenticated);
+}
+
+#[tokio::test]
+async fn a_declaration_never_drops_an_option_in_silence() {
+    let server = with_idle_group().await;
+    let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
+    server.shards.update_status(|status| status.format = base::Format::NEWEST);
+    let declare = async |options: &[&str], policy| {
+        let options = options.iter().map(|it| it.to_string()).collect();
+        let patch = Some(v1::PolicyPatch { options, policy: Some(policy) });
+        let request = v1::DeclareGroupRequest {
+            stream: "s".into(),
+            group: "g".into(),
+            patch,
+            ..Default::default()
+        };
+        let warnings =
+            groups.declare_group(Request::new(request)).await.unwrap().into_inner().warnings;
+        let request =
+            v1::GetGroupRequest { stream: "s".into(), group: "g".into(), ..Default::default() };
+        let policy =
+            groups.get_group(Request::new(request)).await.unwrap().into_inner().policy.unwrap();
+        let about_options = warnings.into_iter().filter(|it| it.contains("ignored"));
+        (policy.ack_wait_ms, policy.backoff_ms, Vec::from_iter(about_options))
+    };
+    let policy = |ack_wait_ms, backoff_ms| v1::Policy {
+        ack_wait_ms: Some(ack_wait_ms),
+        backoff_ms,
+        ..Default::default()
+    };
+    assert_eq!(declare(&[], policy(5000, vec![7])).await, (Some(5000), vec![7], vec![]));
+    // What the released libraries send for a declaration without options.
+    assert_eq!(declare(&[], policy(30_000, vec![])).await, (Some(5000), vec![7], vec![]));
+    let warning = "`ack_wait_ms` is ignored, because `patch.options` does not list it".to_owned();
+    assert_eq!(
+        declare(&["backoff_ms"], policy(6000, vec![8])).await,
+        (Some(5000), vec![8], vec![warning])
+    );
+    assert_eq!(declare(&[], policy(30_000, vec![9])).await, (Some(30_000), vec![9], vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_call_that_asks_for_heartbeats_gets_them_after_a_confirmation() {
+    let server = with_idle_group().await;
+    let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
+    let streams = StreamsService::new(server.shards.clone(), &options(), server.stopping.clone());
+    let hour = Duration::from_secs(3600);
+    for (heartbeat_ms, confirmed_ms) in [(0, 0), (1, 1000), (4000, 4000)] {
+        let first = v1::ConsumeRequest {
+            stream: "s".into(),
+            group: "g".into(),
+            heartbeat_ms,
+            ..Default::default()
+        };
+        let requests = stream::iter([Ok(first)]).chain(stream::pending()).boxed();
+        let mut consume = groups.consume_from(requests).await.unwrap();
+        let request = v1::TailRequest { stream: "s".into(), heartbeat_ms, ..Default::default() };
+        let mut tail = streams.tail(Request::new(request)).await.unwrap().into_inner();
+        let first = tail.next().await.unwrap().unwrap();
+        assert_eq!(first.heartbeat_ms, confirmed_ms);
+        assert_eq!(consume.next().await.unwrap().unwrap().heartbeat_ms, confirmed_ms);
+
+        let began = Instant::now();
+        let beats = timeout(hour, async { tokio::join!(tail.next(), consume.next()) }).await;
+        let Ok((Some(Ok(of_tail)), Some(Ok(of_consume)))) = beats else {
+            assert_eq!(confirmed_ms, 0, "{beats:?}");
+            continue;
+        };
+        assert_eq!(began.elapsed().as_millis(), confirmed_ms.into());
+        assert_eq!(of_tail, v1::TailResponse { after: first.after, ..Default::default() });
+        assert_eq!(of_consume, v1::ConsumeResponse::default());
+    }
 }

@@ -13,6 +13,7 @@ use tonic_health::pb::health_client::HealthClient;
 use weir_proto::v1;
 
 use super::super::Options;
+use super::super::limits::CALLS_MAX;
 use super::{TestServer, append, in_time, info, options};
 
 #[tokio::test]
@@ -151,4 +152,29 @@ async fn a_connection_above_the_limit_is_closed_until_another_one_ends() {
         }
     })
     .await;
+}
+
+/// Like a proxy, tonic's channel opens another connection only when it is told to.
+#[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
+async fn followers_beyond_the_limit_of_a_connection_are_served_on_another() {
+    let server = TestServer::start().await;
+    let mut streams = server.streams().await;
+    let mut followers = Vec::new();
+    let mut unsent_count = 0;
+    while followers.len() < CALLS_MAX as usize + 10 {
+        let request = v1::TailRequest { stream: "s".into(), ..Default::default() };
+        match in_time(streams.tail(request)).await {
+            Ok(responses) => followers.push(responses.into_inner()),
+            // Unlike other libraries, tonic doesn't repeat the call that meets the `GOAWAY`.
+            Err(status) => {
+                unsent_count += 1;
+                assert_eq!((status.code(), unsent_count), (Code::Cancelled, 1));
+            }
+        }
+    }
+    in_time(streams.append(append("s", "v"))).await.unwrap();
+    for follower in &mut followers {
+        while in_time(follower.message()).await.unwrap().unwrap().entries.is_empty() {}
+    }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use shard_api::{Outcome, ProposeError};
 use streams::error::Refusal;
 use streams::reply::Reply;
@@ -181,4 +181,35 @@ async fn a_call_that_the_client_cancels_releases_its_permits() {
     }
     server.shards.release();
     in_time(streams.append(append("s", "v"))).await.unwrap();
+}
+
+/// h2 closes a connection on which too many small frames are unread.
+#[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
+async fn a_producer_of_small_messages_is_slowed_down_and_not_cut_off_while_its_shard_stalls() {
+    const MESSAGES: u64 = 100_000;
+    let server = TestServer::start().await;
+    let mut streams = server.streams().await;
+    server.shards.hold();
+    let pulled = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&pulled);
+    // The pause makes the client send a frame for each message.
+    let messages = tokio_stream::iter(0..MESSAGES).then(move |at| {
+        counted.fetch_add(1, Ordering::SeqCst);
+        tokio::task::yield_now().map(move |()| message([at]))
+    });
+    let mut responses = streams.append_many(messages).await.unwrap().into_inner();
+    // Other calls on the same connection are served, until the producer has stopped.
+    let mut pulled_count = 0;
+    while pulled.load(Ordering::SeqCst) > pulled_count || pulled_count == 0 {
+        pulled_count = pulled.load(Ordering::SeqCst);
+        for _ in 0..10 {
+            in_time(streams.append(v1::AppendRequest::default())).await.unwrap_err();
+        }
+    }
+    assert!((30_000..MESSAGES as usize).contains(&pulled_count), "{pulled_count}");
+    server.shards.release();
+    for at in 0..MESSAGES {
+        assert_eq!(next(&mut responses).await.unwrap(), [Ok(at)]);
+    }
 }

@@ -9,7 +9,7 @@ use weir_proto::v1;
 
 use super::{TestServer, group_page, in_time};
 use crate::GroupsService;
-use crate::streams::Responses;
+use crate::framing::Responses;
 
 struct Call {
     requests: UnboundedSender<v1::ConsumeRequest>,

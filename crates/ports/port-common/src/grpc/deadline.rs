@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use tonic::{Request, Status};
+use tonic::Request;
 
 use crate::deadline::Deadline;
 
 impl Deadline {
-    /// Interceptor that attaches the deadline to a call as soon as its headers are read.
-    pub fn attach(mut request: Request<()>) -> Result<Request<()>, Status> {
-        let timeout = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok());
+    /// Attaches its deadline to a call whose headers have just been read.
+    pub fn attach<T>(request: &mut http::Request<T>) {
+        let timeout = request.headers().get("grpc-timeout").and_then(|value| value.to_str().ok());
         if let Some(deadline) = timeout.and_then(parse).and_then(Self::after) {
             request.extensions_mut().insert(deadline);
         }
-        Ok(request)
     }
 
     /// The deadline attached to a call, if it has one.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{Feature, Format, NodeId, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use shard_api::assessment::{Contact, Member, Report, Reports, Role};
@@ -18,9 +18,10 @@ use super::busiest::{Busiest, NAME_BYTES_MAX};
 use super::facts::{Facts, resident_bytes};
 use super::groups::{Backlog, Groups};
 use super::observations::{APPEND_LATENCY, APPENDS, CERTIFICATE_EXPIRY};
+use super::subjects::Name;
 
 /// A node's figures list up to this many groups that are farthest behind, plus up to this many other groups
-/// with the most dead letters.
+/// with the most dead letters and lost entries.
 const GROUPS_MAX: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -78,7 +79,14 @@ pub struct GroupFigures {
     pub lag: u64,
     pub pending: u64,
     pub oldest_ms: u64,
+    /// The length of the group's dead-letter stream.
     pub dead_letters: u64,
+    /// The entries in it that this group has given up; `None` while they are being counted, and before format 17.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub own_dead_letters: Option<u64>,
+    /// The entries that were ever removed before the group had handled them; `None` before format 17.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost: Option<u64>,
     /// The key of the group's dead-letter stream; empty if the group has none.
     pub dead_letter_key: Vec<u8>,
 }
@@ -92,6 +100,7 @@ impl Figures {
             !it.connected
                 || status.health.link_fault(status.node, it.node) == Some(LinkFault::Stalled)
         };
+        let problems = diagnosis.problems.iter().filter(|it| it.kind.is_for_peers(status.format));
         let caught_up = status.shards.iter().filter(|it| it.is_caught_up());
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -114,8 +123,8 @@ impl Figures {
             append_latency: APPEND_LATENCY.read().0.into(),
             busiest: busiest.rates(now).into_iter().map(|(key, rate)| (key.into(), rate)).collect(),
             shards: facts.led().map(ShardFigures::of).collect(),
-            groups: notable(groups),
-            problems: diagnosis.problems.iter().map(|it| it.for_peer(status.format)).collect(),
+            groups: notable(groups, status.format),
+            problems: problems.map(|it| it.for_peer(status.format)).collect(),
             copies: copies.map(|it| (it.shard.0, it.bytes, it.bytes_per_second)).collect(),
         }
     }
@@ -187,8 +196,17 @@ impl ShardFigures {
 }
 
 impl GroupFigures {
-    fn of(((key, group), backlog): ((Bytes, Bytes), Backlog)) -> Option<Self> {
-        let Backlog { lag, pending, oldest_ms, dead_letters, dead_letter_key, .. } = backlog;
+    fn of(((key, group), backlog): (Name, Backlog), format: Format) -> Option<Self> {
+        let Backlog {
+            lag,
+            pending,
+            oldest_ms,
+            dead_letters,
+            own_dead_letters,
+            dead_letter_key,
+            ..
+        } = backlog;
+        let is_allowed = format.has(Feature::TroubleFigures);
         let dead_letter_key = dead_letter_key.unwrap_or_default();
         if [&key, &group, &dead_letter_key].iter().any(|name| name.len() > NAME_BYTES_MAX) {
             return None;
@@ -200,8 +218,19 @@ impl GroupFigures {
             pending,
             oldest_ms,
             dead_letters,
+            own_dead_letters: own_dead_letters.filter(|_| is_allowed),
+            lost: is_allowed.then_some(backlog.lost),
             dead_letter_key: dead_letter_key.into(),
         })
+    }
+
+    /// The group's dead letters. Until they are counted, those of all groups that share its dead-letter stream.
+    pub fn dead_letters_at_most(&self) -> u64 {
+        self.own_dead_letters.unwrap_or(self.dead_letters)
+    }
+
+    fn failed_count(&self) -> u64 {
+        self.dead_letters_at_most().saturating_add(self.lost.unwrap_or(0))
     }
 
     /// Entries that the group has yet to read or to acknowledge.
@@ -210,13 +239,14 @@ impl GroupFigures {
     }
 }
 
-/// Selects the groups that are farthest behind, followed by the remaining groups with the most dead letters.
-fn notable(groups: &Groups) -> Vec<GroupFigures> {
-    let mut all: Vec<_> = groups.named().into_iter().filter_map(GroupFigures::of).collect();
+/// Selects the groups that are farthest behind, followed by the remaining groups with the most dead letters and lost entries.
+fn notable(groups: &Groups, format: Format) -> Vec<GroupFigures> {
+    let mut all: Vec<_> =
+        groups.named().into_iter().filter_map(|it| GroupFigures::of(it, format)).collect();
     all.sort_by_key(|it| Reverse(it.unhandled()));
     let mut others = all.split_off(all.len().min(GROUPS_MAX));
-    others.retain(|it| it.dead_letters > 0);
-    others.sort_by_key(|it| Reverse(it.dead_letters));
+    others.retain(|it| it.failed_count() > 0);
+    others.sort_by_key(|it| Reverse(it.failed_count()));
     all.extend(others.into_iter().take(GROUPS_MAX));
     all
 }

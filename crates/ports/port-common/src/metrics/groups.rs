@@ -9,18 +9,26 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use base::{Feature, ShardId};
+use base::{Clock, Feature, NodeId, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use shard_api::Shards;
+use shard_api::problem::Problem;
 use streams::controls::{Holds, Pause};
 use streams::query::Query;
 use streams::quotas::QuotaUsage;
 use streams::reply::{GroupStatus, Reply};
 use streams::{Activity, KeyType};
 
+use super::losses::Losses;
+use super::refusals::{self, Cause};
+use super::subjects::Name;
 use super::text::name_label;
+use super::troubles::{Refused, Troubles};
+use crate::backend::Backend;
+use crate::dead_letters::{Counting, DeadLetterCounts};
 
 /// The most groups in the metrics. More would make scrapes slow and dashboards useless.
 const GROUPS_MAX: usize = 1_000;
@@ -31,19 +39,35 @@ const STREAMS_PER_REFRESH: u64 = 1_000;
 /// The consumer groups whose backlogs are exported as metrics, and the position at which the search for
 /// further groups continues.
 #[derive(Debug, Default)]
-pub struct Groups(Mutex<Inner>);
+pub struct Groups {
+    inner: Mutex<Inner>,
+    dead_letters: DeadLetterCounts,
+}
 
 #[derive(Debug, Default)]
 struct Inner {
     shown: BTreeMap<Name, Backlog>,
     /// Streams whose groups were read through this node since the last refresh.
     read: BTreeSet<Bytes>,
-    /// The SCAN cursor of each shard at which the next refresh begins.
-    cursors: BTreeMap<ShardId, u64>,
+    /// For each shard that this node leads.
+    scans: BTreeMap<ShardId, Scan>,
+    troubles: Troubles,
 }
 
-/// Stream and group.
-type Name = (Bytes, Bytes);
+#[derive(Debug, Default)]
+struct Scan {
+    /// The SCAN cursor at which the next refresh begins.
+    cursor: u64,
+    losses: Losses,
+}
+
+/// The groups in the metrics, by their labels.
+#[derive(Default)]
+pub(super) struct Labelled {
+    pub(super) shown: Vec<(String, Backlog)>,
+    /// Those whose full backlog has lately refused an append through this node.
+    pub(super) refusing: Vec<String>,
+}
 
 /// How far a group is behind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,10 +78,13 @@ pub(super) struct Backlog {
     pub(super) oldest_ms: u64,
     /// The length of the dead-letter stream.
     pub(super) dead_letters: u64,
+    /// The entries in that stream that this group has given up; `None` while they are being counted.
+    pub(super) own_dead_letters: Option<u64>,
     /// Whether the dead-letter key has another type.
     pub(super) is_blocked: bool,
     /// Entries that were removed before the group had handled them.
     pub(super) lost: u64,
+    pub(super) has_lost_lately: bool,
     pub(super) pending: u64,
     /// The number of entries that wait behind a pending entry with the same ordering key, or for their key's
     /// turn.
@@ -83,7 +110,7 @@ struct Found {
 impl Groups {
     /// Notes that a group of this stream was read through this node, for the next refresh.
     pub fn note(&self, key: &Bytes) {
-        let mut inner = self.0.lock();
+        let mut inner = self.inner.lock();
         if inner.read.len() < GROUPS_MAX && !inner.read.contains(key) {
             // A copy, since `key` is a slice that keeps its whole request in memory.
             inner.read.insert(Bytes::copy_from_slice(key));
@@ -94,24 +121,13 @@ impl Groups {
     /// behind for the metrics.
     pub async fn refresh(
         &self,
-        shards: &dyn Shards,
+        backend: &Backend,
         activity_of: impl Fn(&[u8], &[u8]) -> Option<Activity>,
-        now_ms: u64,
+        clock: &dyn Clock,
     ) {
-        let status = shards.outline();
-        let leads =
-            |it: &&shard_api::ShardStatus| it.leader == Some(status.node) && !it.shard.is_meta();
-        let led: Vec<ShardId> = status.shards.iter().filter(leads).map(|it| it.shard).collect();
-        let mut found = Vec::new();
-        for key in self.streams(shards, &led).await {
-            found.extend(groups_of(shards, &key, now_ms).await);
-            if found.len() > 2 * GROUPS_MAX {
-                keep_farthest(&mut found);
-            }
-            // The same thread serves HTTP.
-            tokio::task::yield_now().await;
-        }
-        keep_farthest(&mut found);
+        let shards = &*backend.shards;
+        let now_ms = clock.wall_ms();
+        let found = self.find(backend, clock).await;
         let mut shown = BTreeMap::new();
         for group in found {
             let oldest_ms = match group.backlog {
@@ -137,21 +153,80 @@ impl Groups {
             shown.insert(group.name, backlog);
             tokio::task::yield_now().await;
         }
-        self.0.lock().shown = shown;
+        let refused = Refused {
+            groups: refusals::take_full_groups(),
+            connections: Cause::Connections.count(),
+            by_reason: refusals::shortages(),
+        };
+        let mut inner = self.inner.lock();
+        inner.shown = shown;
+        inner.troubles.note_refused(refused, clock.monotonic());
+    }
+
+    /// The losses and refusals that the refreshes have seen lately. `node` is this node.
+    pub fn problems(&self, node: NodeId) -> Vec<Problem> {
+        let inner = self.inner.lock();
+        let full = inner.shown.iter().filter(|(_, it)| it.quotas.is_full);
+        inner.troubles.problems(node, full.map(|(name, _)| name))
+    }
+
+    /// Examines the groups of some streams, and returns those that belong in the metrics.
+    async fn find(&self, backend: &Backend, clock: &dyn Clock) -> Vec<Found> {
+        let status = backend.shards.outline();
+        let leads =
+            |it: &&shard_api::ShardStatus| it.leader == Some(status.node) && !it.shard.is_meta();
+        let led: Vec<ShardId> = status.shards.iter().filter(leads).map(|it| it.shard).collect();
+        let (streams, ended) = self.streams(&*backend.shards, &led).await;
+        let counting = self.dead_letters.begin(backend);
+        let mut found = Vec::new();
+        for key in streams {
+            let mut groups = groups_of(&*backend.shards, &counting, &key, clock.wall_ms()).await;
+            self.note_losses(backend.shard_of(Some(&key)), &mut groups, clock.monotonic());
+            found.extend(groups);
+            if found.len() > 2 * GROUPS_MAX {
+                keep_farthest(&mut found);
+            }
+            // The same thread serves HTTP.
+            tokio::task::yield_now().await;
+        }
+        for shard in ended {
+            self.inner.lock().scans.entry(shard).or_default().losses.end_round();
+        }
+        keep_farthest(&mut found);
+        found
+    }
+
+    fn note_losses(&self, shard: ShardId, groups: &mut [Found], now: Duration) {
+        let Inner { shown, scans, troubles, .. } = &mut *self.inner.lock();
+        let losses = &mut scans.entry(shard).or_default().losses;
+        for Found { name, backlog } in groups {
+            let new_count = losses.note(name, backlog.lost, shown.get(name).map(|it| it.lost));
+            if new_count > 0 {
+                troubles.note_loss(name, new_count, now);
+            }
+            backlog.has_lost_lately = new_count > 0 || troubles.has_lost(name);
+        }
     }
 
     /// The streams that this refresh examines: those recently read by a group, those already in the metrics,
-    /// and the next page of each shard's scan. Includes only shards that this node leads.
-    async fn streams(&self, shards: &dyn Shards, led: &[ShardId]) -> BTreeSet<Bytes> {
-        let (mut streams, cursors) = {
-            let mut inner = self.0.lock();
+    /// and the next page of each shard's scan. Includes only shards that this node leads. Also returns the shards
+    /// whose scan has reached its end.
+    async fn streams(
+        &self,
+        shards: &dyn Shards,
+        led: &[ShardId],
+    ) -> (BTreeSet<Bytes>, Vec<ShardId>) {
+        let mut streams = {
+            let mut inner = self.inner.lock();
             let mut streams = std::mem::take(&mut inner.read);
             streams.extend(inner.shown.keys().map(|(key, _)| key.clone()));
-            (streams, std::mem::take(&mut inner.cursors))
+            inner.scans.retain(|shard, _| led.contains(shard));
+            streams
         };
         streams.retain(|key| led.contains(&shards.shard_of(key)));
+        let mut ended = Vec::new();
         for shard in led {
-            let position = cursors.get(shard).copied().unwrap_or(0);
+            let position = self.inner.lock().scans.get(shard).map_or(0, |it| it.cursor);
             let scan = Query::Scan {
                 position,
                 count: STREAMS_PER_REFRESH,
@@ -160,25 +235,25 @@ impl Groups {
             };
             if let Ok(Reply::Scanned { next, keys }) = shards.read_here(*shard, scan).await {
                 streams.extend(keys);
-                self.0.lock().cursors.insert(*shard, next);
+                self.inner.lock().scans.entry(*shard).or_default().cursor = next;
+                ended.extend((next == 0).then_some(*shard));
             }
         }
-        streams
+        (streams, ended)
     }
 
-    /// The groups shown, each with its labels.
-    pub(super) fn labelled(&self) -> Vec<(String, Backlog)> {
-        let inner = self.0.lock();
-        inner
-            .shown
-            .iter()
-            .map(|((key, group), backlog)| (group_labels(key, group), backlog.clone()))
-            .collect()
+    pub(super) fn labelled(&self) -> Labelled {
+        let inner = self.inner.lock();
+        let labels = |(key, group): &Name| group_labels(key, group);
+        Labelled {
+            shown: inner.shown.iter().map(|(name, it)| (labels(name), it.clone())).collect(),
+            refusing: inner.troubles.refusing().map(labels).collect(),
+        }
     }
 
     /// The groups shown, each with its stream and name.
     pub(super) fn named(&self) -> Vec<(Name, Backlog)> {
-        self.0.lock().shown.clone().into_iter().collect()
+        self.inner.lock().shown.clone().into_iter().collect()
     }
 }
 
@@ -189,12 +264,13 @@ pub(super) fn group_labels(key: &[u8], group: &[u8]) -> String {
 /// Keeps the [`GROUPS_MAX`] groups with the best rank by any one measure, so that the groups with one kind of
 /// trouble can't hide those with another. Ties go by name, so that the choice is stable.
 fn keep_farthest(found: &mut Vec<Found>) {
-    const MEASURES: [fn(&Backlog) -> u64; 6] = [
+    const MEASURES: [fn(&Backlog) -> u64; 7] = [
         |it| it.lag.saturating_add(it.pending),
         |it| it.oldest_ms,
         |it| if it.pending > 0 { it.oldest_ms } else { 0 },
         |it| it.lost,
-        |it| it.dead_letters,
+        |it| it.has_lost_lately.into(),
+        |it| it.own_dead_letters.unwrap_or(it.dead_letters),
         |it| it.is_blocked.into(),
     ];
     let mut ranked = Vec::from_iter(found.drain(..).map(|group| (usize::MAX, group)));
@@ -208,7 +284,12 @@ fn keep_farthest(found: &mut Vec<Found>) {
 }
 
 /// The groups of a stream; empty if the stream was deleted.
-async fn groups_of(shards: &dyn Shards, key: &Bytes, now_ms: u64) -> Vec<Found> {
+async fn groups_of(
+    shards: &dyn Shards,
+    counting: &Counting<'_>,
+    key: &Bytes,
+    now_ms: u64,
+) -> Vec<Found> {
     let describe = |group: GroupStatus| Found {
         backlog: Backlog {
             lag: group.info.lag.or(group.info.unread).unwrap_or(0),
@@ -231,7 +312,9 @@ async fn groups_of(shards: &dyn Shards, key: &Bytes, now_ms: u64) -> Vec<Found> 
         };
         for status in page.items {
             let position_ms = status.info.last_delivered_id.ms;
+            let own_dead_letters = counting.of_group(key, &status).await;
             let mut group = describe(status);
+            group.backlog.own_dead_letters = own_dead_letters;
             if group.backlog.pending > 0 {
                 group.backlog.oldest_ms = oldest_ms(shards, &group.name, now_ms).await;
             } else if group.backlog.lag > 0 {

@@ -22,7 +22,8 @@ use topology::ShardMap;
 
 use super::busiest::Busiest;
 use super::groups::Groups;
-use super::observations::{count_failure, observer_of};
+use super::observations::observer_of;
+use super::refusals::observe_outcome;
 
 /// Shards whose writes are counted. RESP and gRPC both use it, so both are counted alike.
 pub struct MeteredShards {
@@ -143,7 +144,7 @@ impl Shards for MeteredShards {
     }
 
     fn notify_when(&self, shard: ShardId, wait: Wait) -> Subscription {
-        self.shards.notify_when(shard, wait).observed(count_failure)
+        self.shards.notify_when(shard, wait).observed(|outcome| observe_outcome(1, outcome))
     }
 
     fn replicas_synced(

@@ -6,9 +6,11 @@ use shard_api::{NodeStatus, ShardStatus};
 use streams::controls::ObstacleKind;
 
 use super::facts::Facts;
-use super::groups::{Backlog, group_labels};
-use super::observations::{Histogram, LATENCY_BOUNDS, Port, REQUEST_LATENCY};
+use super::groups::{Backlog, Labelled, group_labels};
+use super::observations::{Histogram, LATENCY_BOUNDS, REQUEST_LATENCY};
+use super::refusals::errors_of;
 use super::series::{self, Series};
+use super::subjects::Port;
 use super::text::{Page, label};
 
 /// The definition of one Prometheus metric: its name, its help text and the source of its values.
@@ -34,7 +36,12 @@ pub(super) enum Source {
     /// The lag of each standby, known to every node.
     Standbys,
     Group(fn(&Backlog) -> u64),
+    GroupIfKnown(fn(&Backlog) -> Option<u64>),
     GroupCounter(fn(&Backlog) -> u64),
+    /// A gauge with the value 1 for each group whose full backlog has lately refused an append.
+    RefusingGroups,
+    /// The count of each port's errors, by reason.
+    Errors,
     /// A gauge with the value 1 for each entry that is an obstacle of this kind, labelled with stream, group
     /// and entry.
     Obstacles(ObstacleKind),
@@ -55,6 +62,7 @@ impl Source {
             | Self::NodeCounter(_)
             | Self::GroupCounter(_)
             | Self::FactCounter(_)
+            | Self::Errors
             | Self::Counters(..) => "counter",
             Self::Histogram(_) | Self::RequestLatency => "histogram",
             Self::Gauge(_)
@@ -64,6 +72,8 @@ impl Source {
             | Self::Followers
             | Self::Standbys
             | Self::Group(_)
+            | Self::GroupIfKnown(_)
+            | Self::RefusingGroups
             | Self::Obstacles(_)
             | Self::Fact(_)
             | Self::Gauges(..) => "gauge",
@@ -74,7 +84,11 @@ impl Source {
         match self {
             Self::Shard(_) => &["shard"],
             Self::Followers => &["shard", "node"],
-            Self::Group(_) | Self::GroupCounter(_) => &["stream", "group"],
+            Self::Group(_)
+            | Self::GroupIfKnown(_)
+            | Self::GroupCounter(_)
+            | Self::RefusingGroups => &["stream", "group"],
+            Self::Errors => &["port", "reason"],
             Self::Gauges(label, _) | Self::Counters(label, _) => std::slice::from_ref(label),
             Self::Obstacles(_) => &["stream", "group", "entry"],
             Self::Standbys => &["node"],
@@ -92,13 +106,8 @@ impl Source {
 }
 
 impl Metric {
-    /// Adds the metric's values to `/metrics`. `groups` come with their labels.
-    pub(super) fn show(
-        &self,
-        page: &mut Page,
-        facts: Option<&Facts>,
-        groups: &[(String, Backlog)],
-    ) {
+    /// Adds the metric's values to `/metrics`.
+    pub(super) fn show(&self, page: &mut Page, facts: Option<&Facts>, groups: &Labelled) {
         let status = facts.map(|facts| &facts.status);
         let shards = status.map_or(&[][..], |status| &status.shards);
         let shard_label = |shard: &ShardStatus| label("shard", &shard.shard.to_string());
@@ -153,10 +162,27 @@ impl Metric {
                     .for_each(|labels| add(&labels, 1));
             }
             Source::Group(value) | Source::GroupCounter(value) => {
-                groups.iter().for_each(|(labels, group)| add(labels, value(group)));
+                groups.shown.iter().for_each(|(labels, group)| add(labels, value(group)));
             }
+            Source::GroupIfKnown(value) => {
+                for (labels, group) in &groups.shown {
+                    value(group).into_iter().for_each(|value| add(labels, value));
+                }
+            }
+            Source::RefusingGroups => groups.refusing.iter().for_each(|labels| add(labels, 1)),
+            Source::Errors => error_counts().for_each(|(labels, count)| add(&labels, count)),
         }
     }
+}
+
+fn error_counts() -> impl Iterator<Item = (String, u64)> {
+    Port::ALL.into_iter().flat_map(|port| {
+        let port_label = label("port", port.name());
+        let labelled = move |(reason, count): (String, u64)| {
+            (format!("{port_label},{}", label("reason", &reason)), count)
+        };
+        errors_of(port).into_iter().map(labelled)
+    })
 }
 
 fn obstacle_labels(facts: &Facts, kind: ObstacleKind) -> impl Iterator<Item = String> {

@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use base::{Clock, ShardId, SystemClock};
 use parking_lot::{Mutex, const_mutex};
-use shard_api::{Observer, Outcome, ProposeError};
+use shard_api::{Observer, Outcome};
 use streams::command::{Command, SettlementCommand};
-use streams::error::Refusal::{OutOfMemory, TooManyIds};
 use streams::reply::Reply;
+
+use super::refusals::observe_outcome;
+use super::subjects::Port;
 
 /// The upper bounds of the latency buckets, in seconds: from a sync of a fast disk to the request
 /// timeout.
@@ -25,17 +27,14 @@ pub(super) static DELIVERIES_EXTENDED: AtomicU64 = AtomicU64::new(0);
 pub(super) static SCRIPTS: AtomicU64 = AtomicU64::new(0);
 pub(super) static APPEND_LATENCY: Histogram = Histogram::new();
 pub(super) static JOURNAL_SYNCS: Histogram = Histogram::new();
-pub(super) static WRITES_REFUSED: AtomicU64 = AtomicU64::new(0);
-pub(super) static WRITES_UNKNOWN: AtomicU64 = AtomicU64::new(0);
 pub(super) static LOG_LINES_DROPPED: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_ACCEPTED: AtomicU64 = AtomicU64::new(0);
-pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
+/// When the node was started, in seconds since 1970.
+pub static STARTED_AT: AtomicU64 = AtomicU64::new(0);
 /// When the certificate expires, in seconds since 1970; 0 without certificates.
 pub static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
 
-/// The counts of refused writes, indexed by [`Refusal`].
-pub(super) static REFUSALS: [AtomicU64; Refusal::ALL.len()] = [const { AtomicU64::new(0) }; _];
 /// The counts of requests, indexed by [`Port`].
 pub(super) static REQUESTS: [AtomicU64; Port::ALL.len()] = [const { AtomicU64::new(0) }; _];
 pub(super) static REQUEST_LATENCY: [Histogram; Port::ALL.len()] = [const { Histogram::new() }; _];
@@ -44,62 +43,6 @@ static LAST_GOOD_BACKUP: AtomicU64 = AtomicU64::new(0);
 
 /// When this node has last sent each shard to a backup, in seconds since 1970.
 pub(super) static BACKUPS: Mutex<BTreeMap<ShardId, u64>> = const_mutex(BTreeMap::new());
-
-/// Why a write certainly did not happen.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Refusal {
-    NoLeader,
-    Overloaded,
-    DiskFull,
-    Memory,
-    Format,
-    Stopping,
-    Fenced,
-}
-
-impl Refusal {
-    pub(super) const ALL: [Self; 7] = [
-        Self::NoLeader,
-        Self::Overloaded,
-        Self::DiskFull,
-        Self::Memory,
-        Self::Format,
-        Self::Stopping,
-        Self::Fenced,
-    ];
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::NoLeader => "no_leader",
-            Self::Overloaded => "overloaded",
-            Self::DiskFull => "disk_full",
-            Self::Memory => "memory",
-            Self::Format => "format",
-            Self::Stopping => "stopping",
-            Self::Fenced => "fenced",
-        }
-    }
-}
-
-/// The ports through which clients reach a node.
-#[derive(Clone, Copy, Debug)]
-pub enum Port {
-    Resp,
-    Grpc,
-    Http,
-}
-
-impl Port {
-    pub(super) const ALL: [Self; 3] = [Self::Resp, Self::Grpc, Self::Http];
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Resp => "resp",
-            Self::Grpc => "grpc",
-            Self::Http => "http",
-        }
-    }
-}
 
 /// Durations, counted by upper bound, and their sum.
 #[derive(Debug)]
@@ -186,31 +129,7 @@ fn write_done(elapsed: Duration, count: u64, outcome: &Outcome) {
         APPENDS.fetch_add(1, Ordering::Relaxed);
         APPEND_LATENCY.observe(elapsed);
     }
-    (0..count).for_each(|_| count_failure(outcome));
-}
-
-/// Counts a write that was refused, or whose outcome is unknown.
-pub(super) fn count_failure(outcome: &Outcome) {
-    match outcome {
-        Ok(Reply::Refused(OutOfMemory(_) | TooManyIds(_))) => count_refusal(Refusal::Memory),
-        Ok(_) => {}
-        Err(ProposeError::Unknown) => {
-            WRITES_UNKNOWN.fetch_add(1, Ordering::Relaxed);
-        }
-        Err(ProposeError::NotLeader { .. } | ProposeError::Expired) => {
-            count_refusal(Refusal::NoLeader)
-        }
-        Err(ProposeError::Overloaded(_)) => count_refusal(Refusal::Overloaded),
-        Err(ProposeError::DiskFull(_)) => count_refusal(Refusal::DiskFull),
-        Err(ProposeError::NeedsFormat { .. }) => count_refusal(Refusal::Format),
-        Err(ProposeError::Fenced(_)) => count_refusal(Refusal::Fenced),
-        Err(ProposeError::Stopped) => count_refusal(Refusal::Stopping),
-    }
-}
-
-fn count_refusal(reason: Refusal) {
-    REFUSALS[reason as usize].fetch_add(1, Ordering::Relaxed);
-    WRITES_REFUSED.fetch_add(1, Ordering::Relaxed);
+    observe_outcome(count, outcome);
 }
 
 /// Counts an answered request, and records its latency. `elapsed` is `None` for a request that may wait
@@ -261,11 +180,6 @@ pub fn observe_connection_opened() {
 /// A client's connection was closed.
 pub fn observe_connection_closed() {
     CONNECTIONS.fetch_sub(1, Ordering::Relaxed);
-}
-
-/// A client's connection was refused at `connections_max`.
-pub fn observe_connection_refused() {
-    CONNECTIONS_REFUSED.fetch_add(1, Ordering::Relaxed);
 }
 
 /// Counts a line that the log had no room for.

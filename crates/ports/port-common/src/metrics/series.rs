@@ -8,7 +8,9 @@ use streams::Activity;
 use streams::memory::MemoryKind;
 
 use super::facts::Facts;
-use super::observations::{BACKUPS, Port, REFUSALS, REQUESTS, Refusal};
+use super::observations::{BACKUPS, REQUESTS};
+use super::refusals::Cause;
+use super::subjects::Port;
 
 /// The values of a metric, each with the value of its one label.
 pub(super) type Series = Vec<(String, i128)>;
@@ -18,8 +20,7 @@ pub(super) fn version(_: &Facts) -> Series {
 }
 
 pub(super) fn refusals(_: &Facts) -> Series {
-    let count = |reason: Refusal| REFUSALS[reason as usize].load(Ordering::Relaxed).into();
-    Refusal::ALL.map(|reason| (reason.name().to_owned(), count(reason))).into()
+    Cause::ALL.map(|(cause, name)| (name.to_owned(), cause.count().into())).into()
 }
 
 pub(super) fn requests(_: &Facts) -> Series {

@@ -8,9 +8,9 @@ use super::facts::resident_bytes;
 use super::metric::{Metric, Source};
 use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    CONNECTIONS_REFUSED, DELIVERIES_EXTENDED, JOURNAL_SYNCS, LOG_LINES_DROPPED, SCRIPTS,
-    WRITES_REFUSED, WRITES_UNKNOWN, last_backup_s,
+    DELIVERIES_EXTENDED, JOURNAL_SYNCS, LOG_LINES_DROPPED, SCRIPTS, STARTED_AT, last_backup_s,
 };
+use super::refusals::{CONNECTIONS_REFUSED, WRITES_REFUSED, WRITES_UNKNOWN};
 use super::series;
 
 /// All metrics, in the order in which `/metrics` lists them.
@@ -69,8 +69,13 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_group_dead_letter_entries",
-        help: "Entries in the group's dead-letter stream.",
+        help: "Entries in the group's dead-letter stream, which other groups may share.",
         source: Source::Group(|group| group.dead_letters),
+    },
+    Metric {
+        name: "weir_group_own_dead_letter_entries",
+        help: "Entries in that stream which this group has given up. Missing while the node is still counting them.",
+        source: Source::GroupIfKnown(|group| group.own_dead_letters),
     },
     Metric {
         name: "weir_group_dead_letter_blocked",
@@ -116,6 +121,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_group_backlog_full",
         help: "1 while the group has reached its MAXBACKLOG, and appends to its stream are refused.",
         source: Source::Group(|group| group.quotas.is_full.into()),
+    },
+    Metric {
+        name: "weir_group_appends_refused",
+        help: "1 for a group whose MAXBACKLOG has refused an append through this node in the last minute; up to 100.",
+        source: Source::RefusingGroups,
     },
     Metric {
         name: "weir_group_entries_with_reason",
@@ -238,7 +248,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_writes_refused_total",
-        help: "Writes that certainly did not happen: no leader, overload, disk full, shutdown.",
+        help: "The writes among weir_refusals_total. They certainly did not happen.",
         source: Source::Counter(&WRITES_REFUSED),
     },
     Metric {
@@ -248,8 +258,13 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_refusals_total",
-        help: "Refused writes by reason: no_leader, overloaded, disk_full, memory, format, stopping, fenced.",
+        help: "Refusals on any port that lie with the cluster. Of writes: no_leader, overloaded, disk_full, memory, format, stopping, fenced, backlog_full, shard_full, damaged, clock_ahead. Of clients: connections.",
         source: Source::Counters("reason", series::refusals),
+    },
+    Metric {
+        name: "weir_errors_total",
+        help: "All errors that clients have got, by the `reason` of gRPC and HTTP, or by the first word of a RESP error.",
+        source: Source::Errors,
     },
     Metric {
         name: "weir_requests_total",
@@ -290,6 +305,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_node_ready",
         help: "1 where this node may be sent traffic, as /readyz says.",
         source: Source::Ready,
+    },
+    Metric {
+        name: "weir_start_timestamp_seconds",
+        help: "Unix time at which this process was started.",
+        source: Source::Gauge(&STARTED_AT),
     },
     Metric {
         name: "weir_log_lines_dropped_total",

@@ -11,8 +11,10 @@ use streams::command::{AddAll, Command};
 use streams::reply::Reply;
 
 use super::metric::Metric;
-use super::observations::{APPENDS, Histogram, WRITES_UNKNOWN, count_failure, observer_of};
+use super::observations::{APPENDS, Histogram, observer_of};
+use super::refusals::{WRITES_UNKNOWN, observe_outcome};
 use super::*;
+use crate::backend::Backend;
 
 #[test]
 fn latencies_are_cumulative_and_end_at_infinity() {
@@ -22,7 +24,11 @@ fn latencies_are_cumulative_and_end_at_infinity() {
     HISTOGRAM.observe(Duration::from_secs(60));
     let mut page = Page::default();
     let source = metric::Source::Histogram(&HISTOGRAM);
-    Metric { name: "weir_x_seconds", help: "X.", source }.show(&mut page, None, &[]);
+    Metric { name: "weir_x_seconds", help: "X.", source }.show(
+        &mut page,
+        None,
+        &Default::default(),
+    );
     let text = page.into_text();
     assert!(text.starts_with("# HELP weir_x_seconds X.\n# TYPE weir_x_seconds histogram\n"));
     assert!(text.contains("weir_x_seconds_bucket{le=\"0.0001\"} 1\n"), "{text}");
@@ -97,7 +103,7 @@ async fn an_added_entry_is_counted_and_a_lost_answer_is_not() {
     let read = streams::command::ReadGroup::default();
     let subscription =
         shard_api::Subscriber::new().0.subscribe(shard_api::Wait::with_group_read(read));
-    let mut subscription = subscription.observed(count_failure);
+    let mut subscription = subscription.observed(|outcome| observe_outcome(1, outcome));
     std::future::poll_fn(|context| subscription.poll_woken(context)).await;
     assert_eq!(WRITES_UNKNOWN.load(Ordering::Relaxed), unknown + 2);
 
@@ -117,8 +123,10 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
         ..ShardStatus::default()
     };
     shards.update_status(|status| status.shards = vec![led_by(1)]);
+    let backend = Backend::new(shards.clone(), Default::default());
+    let clock = base::ManualClock::at(5_000);
     let groups = Groups::default();
-    groups.refresh(&*shards, |_, _| None, 5_000).await;
+    groups.refresh(&backend, |_, _| None, &clock).await;
     assert_eq!(
         shards.counts().reads,
         5,
@@ -133,7 +141,7 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
     assert!(text.contains(&format!("{oldest}\"h\"}} 4998\n")), "an undelivered entry: {text}");
     shards.update_status(|status| status.shards = vec![led_by(2)]);
     groups.note(&Bytes::from_static(b"s"));
-    groups.refresh(&*shards, |_, _| None, 5_000).await;
+    groups.refresh(&backend, |_, _| None, &clock).await;
     assert!(!render(None, &groups).contains("weir_group_lag_entries{"), "two nodes show it");
 }
 

@@ -119,7 +119,7 @@ impl Service {
         let port = Arc::clone(&self.port);
         if !port.has_room_for_client() || !leaves_reserve(&stream, ConnectionKind::Client) {
             port.counters.connections_refused.add(1);
-            metrics::observe_connection_refused();
+            metrics::observe_connection_refused(metrics::Port::Resp);
             refuse(stream);
             return;
         }

@@ -15,6 +15,7 @@ use super::long_range::{LongRange, RangeBroken};
 use super::order::{Order, OrderClass, Target};
 use super::pending_request::{PendingRequest, memory_of};
 use super::share::PendingWrites;
+use crate::dispatch::Progress;
 use crate::dispatch::blocking_read::{StreamRead, Unblock};
 use crate::limits;
 use crate::shared::clients::Client;
@@ -142,13 +143,10 @@ impl ReplyQueue {
         self.replies.iter().filter(|_| self.has_exclusive()).filter_map(PendingReply::request)
     }
 
-    /// Whether a request blocks at this moment.
-    pub(super) fn is_blocked(&self) -> bool {
-        self.requests_if_exclusive().any(|request| request.answer.is_blocked())
-    }
-
-    pub(super) fn is_counting_replicas(&self) -> bool {
-        self.requests_if_exclusive().any(|request| request.answer.is_counting_replicas())
+    /// The progress of the request that may block, if there is one.
+    pub(super) fn progress(&self) -> Progress {
+        let mut all = self.requests_if_exclusive().map(|request| request.answer.progress());
+        all.find(|it| *it != Progress::Running).unwrap_or(Progress::Running)
     }
 
     /// The read that blocks at this moment.

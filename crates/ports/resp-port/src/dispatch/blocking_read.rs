@@ -23,8 +23,9 @@ use streams::reply::Reply;
 use tokio::time::{Instant, Sleep};
 
 use super::PendingAnswer;
-use super::fan_out::{FanOut, ShardAnswer, StreamParts, propose_read, split, split_streams};
+use super::fan_out::{FanOut, ShardAnswer, StreamParts, split, split_streams};
 use super::group_read_probe::GroupReadProbe;
+use super::sequential_read::Part;
 
 /// A read that may block.
 pub(crate) enum StreamRead {
@@ -308,10 +309,7 @@ fn read_woken(shards: &Arc<dyn Shards>, read: ReadGroup, woken: &[ShardId]) -> P
     let (parts, merge) = split_streams(&**shards, read.streams.clone(), ReadLimits::default());
     let answer = |(shard, streams): (ShardId, Vec<_>)| {
         let read = ReadGroup { streams, ..read.clone() };
-        if !woken.contains(&shard) {
-            return ShardAnswer::Done(Ok(Reply::empty_group_read(&read)));
-        }
-        ShardAnswer::Pending(propose_read(&**shards, shard, read))
+        Part { shard, read, has_entries: woken.contains(&shard) }.propose(&**shards)
     };
     let mut answers: Vec<ShardAnswer> = parts.into_iter().map(answer).collect();
     if answers.len() == 1

@@ -29,7 +29,7 @@ pub(crate) struct GroupReadProbe {
 }
 
 /// The second stage.
-pub(super) enum Reading {
+pub(super) enum Proposal {
     AtOnce(FanOut),
     Sequential(Box<SequentialRead>),
 }
@@ -63,7 +63,7 @@ impl GroupReadProbe {
 
     /// Once all shards have said whether they have entries, proposes the group read to those that do.
     /// Returns the final outcome as `Err` instead if a shard has refused or failed.
-    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<Reading, Outcome>> {
+    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<Proposal, Outcome>> {
         let outcomes = ready!(poll_all(&mut self.answers, context));
         let mut effects = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
@@ -91,10 +91,10 @@ impl GroupReadProbe {
         let merge = std::mem::replace(&mut self.merge, Merge::Sum);
         Poll::Ready(Ok(if limits == ReadLimits::default() {
             let answers = parts.map(|part| part.propose(&*self.shards)).collect();
-            Reading::AtOnce(FanOut::new(answers, merge, true))
+            Proposal::AtOnce(FanOut::new(answers, merge, true))
         } else {
             let shards = Arc::clone(&self.shards);
-            Reading::Sequential(Box::new(SequentialRead::new(
+            Proposal::Sequential(Box::new(SequentialRead::new(
                 shards,
                 parts.collect(),
                 limits,

@@ -211,6 +211,7 @@ impl PortState {
     pub(crate) fn record_error(&self, text: &str) {
         self.counters.errors.add(1);
         self.statistics.record_error(text);
+        metrics::observe_error_reply(text);
     }
 
     /// Counts the error of a request that may have been a write. A client that would take the error for

@@ -1,6 +1,7 @@
 //! `GET /v1/streams/{name}/events`: a stream's entries as server-sent events.
 
 use std::convert::Infallible;
+use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,17 +10,17 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base::EntryId;
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream};
+use futures::{StreamExt, stream};
 use port_common::access::caller::Caller;
 use port_common::backend::Backend;
 use port_common::entry_json;
 use port_common::failure::{CallFailure, Code};
 use port_common::follower::{Follower, News, Start};
+use port_common::heartbeat::with_heartbeats;
 use port_common::range::Page;
 use port_common::rights::Operation;
 use port_common::search::Search;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::timeout;
 
 use super::{read, response};
 use crate::guard;
@@ -40,6 +41,7 @@ pub(super) const PARAMS: &[&str] = &[
     "until",
     "end_at_last",
     "caught_up",
+    "heartbeat",
     "lastEventId",
     "evs_last_event_id",
     "r",
@@ -47,14 +49,20 @@ pub(super) const PARAMS: &[&str] = &[
     "evs_preamble",
 ];
 
-/// Proxies close connections that are silent for a minute or so. A write also finds out that the
-/// client has gone.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// A quiet response gets a heartbeat this often, so that a proxy or a page can soon give up a silent node. A write
+/// also finds out that the client has gone.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(4);
 
-/// An empty comment that keeps an event stream alive. Clients ignore it.
+/// The heartbeat that clients ignore: an empty comment.
 const COMMENT: &str = ":\n\n";
 
-const END: &str = "event: end\ndata: {}\n\n";
+/// The heartbeat for a page that asks for one. An `EventSource` shows no comments.
+const HEARTBEAT: &str = "event: heartbeat\ndata: {}\n\n";
+
+/// Turns an id into an event with empty data. Programs that read the lines with `data:` don't see it.
+const POSITION: &str = "event: position\ndata\n";
+
+const END: &str = "event: end\ndata: {}\n";
 
 /// A browser reconnects after this time, instead of its own three seconds.
 const RETRY_MS: u64 = 500;
@@ -105,8 +113,10 @@ pub(super) async fn follow(
     let backend = client.doing(Operation::Follow)?;
     let end = End::of(params)?;
     let reports_caught_up = params.flag("caught_up")?;
+    let heartbeat = if params.flag("heartbeat")? { HEARTBEAT } else { COMMENT };
     let since = read::start(site, params)?.map(Start::AfterTime);
-    let start = position(params, headers)?.or(since).unwrap_or(Start::Now);
+    let position = position(params, headers)?;
+    let start = position.or(since).unwrap_or(Start::Now);
     let place = site.take_place()?;
     let mut follower = Follower::start(&backend, key, start, read::selection(params)).await?;
     if follower.has_ended() || end != End::Never && follower.after == FINAL_ID {
@@ -130,25 +140,37 @@ pub(super) async fn follow(
     };
     // Before the response begins, so that a failure of this read gets its status code.
     let (found, rest) = events.next().await?;
-    // An id without data is no event. It lets a client resume that has received none yet.
-    let first = format!("retry: {RETRY_MS}\nid: {after}\n\n{found}");
+    // The id lets a client resume that has received no entry yet. npm's `eventsource` ignores it outside of an event.
+    let event = if position.is_none() && is_event_source(headers) { POSITION } else { "" };
+    let first = format!("retry: {RETRY_MS}\nid: {after}\n{event}\n{found}");
     let rest = stream::unfold(rest, async |events| {
         Some(events?.next().await.unwrap_or_else(|failure| (failure_event(&failure), None)))
     });
-    let texts = stream::iter([first]).chain(kept_alive(rest));
+    let rest = with_heartbeats(Box::pin(rest), HEARTBEAT_INTERVAL, || heartbeat.to_owned());
+    let texts = stream::iter([first]).chain(rest);
     Ok(respond(Body::from_stream(texts.map(Ok::<_, Infallible>))))
 }
 
 /// The response to a request that has failed before its first event. A browser's `EventSource` never
 /// reconnects after another status than 200, so it gets a temporary failure as an event.
 pub(super) fn refuse(headers: &HeaderMap, failure: &CallFailure) -> Response {
-    let accepted = guard::text(headers, header::ACCEPT.as_str()).unwrap_or_default();
     let is_temporary = matches!(failure.code(), Code::Unavailable | Code::ResourceExhausted);
-    if is_temporary && accepted.contains(MEDIA_TYPE) {
+    if is_temporary && has_word(headers, &header::ACCEPT, MEDIA_TYPE) {
         respond(failure_event(failure).into())
     } else {
         response::failure(failure)
     }
+}
+
+/// Whether the request has the headers that the standard prescribes for an `EventSource`, which ignores events that
+/// it doesn't listen for. Other programs may take any event for an entry.
+fn is_event_source(headers: &HeaderMap) -> bool {
+    has_word(headers, &header::ACCEPT, MEDIA_TYPE)
+        && has_word(headers, &header::CACHE_CONTROL, "no-cache")
+}
+
+fn has_word(headers: &HeaderMap, name: &HeaderName, word: &str) -> bool {
+    guard::text(headers, name.as_str()).is_some_and(|it| it.contains(word))
 }
 
 /// The id after which the client wants to begin. The last event id that the client has seen takes precedence
@@ -183,6 +205,7 @@ impl Events {
             ended = self.caller.token_ended() => return Err(ended.into()),
             news = self.follower.next(&self.backend) => news?,
         };
+        // The id is part of the event, so that every client takes it.
         let last = |event: &str| Ok((format!("{event}id: {FINAL_ID}\n\n"), None));
         let text = match news {
             News::Entries(page) => events_of(&self.follower.search, &page),
@@ -190,29 +213,16 @@ impl Events {
             News::CaughtUp if self.reports_caught_up => "event: caught_up\ndata: {}\n\n".to_owned(),
             News::CaughtUp => COMMENT.to_owned(),
             News::PositionLost { last_id } => {
-                let event =
-                    format!("event: position_lost\ndata: {{\"last_id\":\"{last_id}\"}}\n\n");
+                let event = format!("event: position_lost\ndata: {{\"last_id\":\"{last_id}\"}}\n");
                 if self.end != End::Never {
                     return last(&event);
                 }
-                event
+                event + "\n"
             }
-            News::End => return Ok((END.to_owned(), None)),
+            News::End => return Ok((format!("{END}\n"), None)),
         };
         Ok((text, Some(self)))
     }
-}
-
-/// Sends a keep-alive comment whenever `events` is silent for `KEEP_ALIVE`. The pending read is not restarted,
-/// so it can still report a failure.
-fn kept_alive(events: impl Stream<Item = String>) -> impl Stream<Item = String> {
-    stream::unfold(Box::pin(events), async |mut events| {
-        let text = match timeout(KEEP_ALIVE, events.next()).await {
-            Ok(text) => text?,
-            Err(_) => COMMENT.to_owned(),
-        };
-        Some((text, events))
-    })
 }
 
 /// Formats each entry as an event. Its JSON has no raw line end, so no entry can forge an event.
@@ -222,7 +232,7 @@ fn events_of(search: &Search, found: &Page) -> String {
     let entries = found
         .entries
         .iter()
-        .map(|it| format!("id: {}\ndata: {}\n\n", it.id, entry_json::line_of(it)));
+        .map(|it| format!("id: {}\ndata: {}\n\n", it.id, in_ascii(entry_json::line_of(it))));
     // A client that reconnects need not search the same entries again.
     let progress =
         search.examined.last_id.filter(|_| search.has_filter()).map(|id| format!("id: {id}\n\n"));
@@ -230,21 +240,35 @@ fn events_of(search: &Search, found: &Page) -> String {
 }
 
 fn failure_event(failure: &CallFailure) -> String {
-    format!("event: failure\ndata: {}\n\n", response::error(failure))
+    format!("event: failure\ndata: {}\n\n", in_ascii(response::error(failure).to_string()))
+}
+
+/// Escapes all other characters in a text of JSON, where only strings can have them. Python's `requests` reads events as
+/// Latin-1, and it and `httpx` take U+2028 for the end of a line.
+fn in_ascii(json: String) -> String {
+    if json.is_ascii() {
+        return json;
+    }
+    let mut escaped = String::with_capacity(json.len());
+    for unit in json.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte) if byte.is_ascii() => escaped.push(byte.into()),
+            _ => write!(escaped, "\\u{unit:04x}").expect("writing to a string does not fail"),
+        }
+    }
+    escaped
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_read_that_outlasts_the_keep_alive_still_ends() {
-        let slow = stream::once(async {
-            tokio::time::sleep(KEEP_ALIVE * 5 / 2).await;
-            "late".to_owned()
-        });
-        let texts: Vec<String> = kept_alive(slow).take(4).collect().await;
-        assert_eq!(texts, [COMMENT, COMMENT, "late"]);
+    #[test]
+    fn json_in_ascii_has_the_same_value() {
+        let text = String::from_iter(('\0'..=char::MAX).step_by(97)) + "Zoë\u{85}\u{2028}\\é";
+        let escaped = in_ascii(serde_json::to_string(&text).unwrap());
+        assert!(escaped.is_ascii());
+        assert_eq!(serde_json::from_str::<String>(&escaped).unwrap(), text);
     }
 
     #[test]

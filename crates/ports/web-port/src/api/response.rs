@@ -3,6 +3,7 @@
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use port_common::failure::{CallFailure, Code};
+use port_common::metrics::{Port, observe_failure};
 use serde_json::{Value, json};
 
 use crate::site::status_of;
@@ -14,8 +15,9 @@ pub(super) fn json(status: StatusCode, mut text: String) -> Response {
     (status, [(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-/// The member `error` of a response: the reason, the message, the outcome and further metadata.
+/// The member `error` of a response: the reason, the message, the outcome and further metadata. Counts the error.
 pub(super) fn error(failure: &CallFailure) -> Value {
+    observe_failure(Port::Http, failure);
     let mut error = json!(failure.metadata());
     error["reason"] = failure.reason().into();
     error["message"] = failure.message().into();

@@ -1,30 +1,28 @@
 //! Serves a connection with HTTP/2. A browser opens only six connections to a host, so with HTTP/1.1 a page could
 //! follow only six streams. The limits are those of HTTP/1.1, with each open response in the place of a connection.
 
-use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, header};
-use bytes::Bytes;
-use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
-use hyper::server::conn::http2;
-use hyper::service::{Service, service_fn};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use base::{Clock, SystemClock};
+use http_body_util::BodyExt;
+use hyper::service::Service;
 use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
-use port_common::sending::Sending;
+use port_common::http2::{self, RequestBody};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
-use super::{Admission, Peer, Socket};
-use crate::limits::{BUFFER_BYTES_MAX, HTTP2_REQUESTS_MAX, IDLE_TIMEOUT, STALL_TIMEOUT};
+use super::{Admission, CloseWhenIdle, Peer, Socket};
+use crate::limits::{
+    BUFFER_BYTES_MAX, CROWDED_IDLE_TIMEOUT, HTTP2_REQUESTS_MAX, HTTP2_WINDOW_BYTES, IDLE_TIMEOUT,
+    STALL_TIMEOUT,
+};
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
@@ -32,18 +30,16 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 struct Connection {
     peer: Peer,
     router: TowerToHyperService<Router>,
-    sending: Sending,
     places: Arc<Semaphore>,
     responses: Mutex<Responses>,
-    /// Tells the client to send no further request.
-    closing: Notify,
+    /// Cancel this to tell the client to send no further request.
+    closing: CancellationToken,
 }
 
 struct Responses {
-    /// By their numbers, each with the time since which it has waited for its client to read.
-    open: BTreeMap<u64, Option<Instant>>,
-    next_number: u64,
+    open_count: usize,
     last_ended_at: Instant,
+    idle_timeout: Duration,
 }
 
 pub(crate) async fn serve(
@@ -55,197 +51,204 @@ pub(crate) async fn serve(
     let connection = Arc::new(Connection {
         peer,
         router: TowerToHyperService::new(router),
-        sending: Sending::default(),
         places,
         responses: Mutex::new(Responses {
-            open: BTreeMap::new(),
-            next_number: 0,
+            open_count: 0,
             last_ended_at: Instant::now(),
+            idle_timeout: IDLE_TIMEOUT,
         }),
-        closing: Notify::new(),
+        closing: CancellationToken::new(),
     });
-    let serving = http2::Builder::new(TokioExecutor::new())
+    let mut of_h2 = h2::server::Builder::new();
+    of_h2
         .max_concurrent_streams(HTTP2_REQUESTS_MAX)
         .max_header_list_size(BUFFER_BYTES_MAX as u32)
-        .max_send_buf_size(BUFFER_BYTES_MAX)
-        .serve_connection(
-            TokioIo::new(Socket::new(stream)),
-            service_fn(|request| connection.clone().respond(request)),
-        );
-    let mut serving = pin!(serving);
-    let mut timed_out = pin!(connection.timed_out());
-    let mut stalled = pin!(connection.sending.clone().stalled());
-    loop {
-        tokio::select! {
-            biased;
-            () = connection.closing.notified() => serving.as_mut().graceful_shutdown(),
-            _ = &mut serving => return,
-            () = &mut timed_out => return,
-            () = &mut stalled => return,
-        }
+        .max_send_buffer_size(BUFFER_BYTES_MAX)
+        .initial_window_size(HTTP2_WINDOW_BYTES)
+        .initial_connection_window_size(HTTP2_WINDOW_BYTES);
+    let limits = http2::Limits { of_h2, keepalive: None, unread_time_max: Some(STALL_TIMEOUT) };
+    let respond = |request| connection.clone().respond(request);
+    tokio::select! {
+        biased;
+        _ = http2::serve(Socket::new(stream), &limits, connection.closing.cancelled(), respond) => {}
+        () = connection.timed_out() => {}
     }
 }
 
 impl Connection {
-    async fn respond(
-        self: Arc<Self>,
-        mut request: Request<Incoming>,
-    ) -> Result<Response<OpenResponse>, Infallible> {
-        let (mut open, admission) = self.open_response();
+    async fn respond(self: Arc<Self>, mut request: Request<RequestBody>) -> Response<Body> {
+        let (open, admission) = self.open_response();
         name_host(&mut request);
         request.extensions_mut().insert(Peer { admission, ..self.peer });
-        request.extensions_mut().insert(self.sending.clone());
-        let (mut head, body) = self.router.call(request).await?.into_parts();
-        if head.headers.remove(header::CONNECTION).is_some()
-            || self.peer.admission == Admission::Spare
-        {
-            self.closing.notify_one();
+        let Ok(mut response) = self.router.call(request).await;
+        let says_close = response.headers_mut().remove(header::CONNECTION).is_some();
+        if response.extensions().get::<CloseWhenIdle>().is_some() {
+            self.responses.lock().idle_timeout = CROWDED_IDLE_TIMEOUT;
+        } else if says_close || self.peer.admission == Admission::Spare {
+            self.closing.cancel();
         }
-        open.body = body;
-        self.responses.lock().open.insert(open.number, Some(Instant::now()));
-        Ok(Response::from_parts(head, open))
+        response.headers_mut().insert(header::DATE, date());
+        // The body owns this closure, and with it the open response.
+        response.map(|body| {
+            Body::new(body.map_err(move |error| {
+                let _kept = &open;
+                error
+            }))
+        })
     }
 
     /// The connection's own place covers one response.
     fn open_response(self: &Arc<Self>) -> (OpenResponse, Admission) {
         let mut responses = self.responses.lock();
         let further_place =
-            (!responses.open.is_empty()).then(|| self.places.clone().try_acquire_owned());
+            (responses.open_count > 0).then(|| self.places.clone().try_acquire_owned());
         let (place, admission) = match further_place.transpose() {
             Ok(place) => (place, self.peer.admission),
             Err(_) => (None, Admission::Spare),
         };
-        let number = responses.next_number;
-        responses.next_number += 1;
-        responses.open.insert(number, None);
-        let open =
-            OpenResponse { body: Body::empty(), connection: self.clone(), number, _place: place };
-        (open, admission)
+        responses.open_count += 1;
+        (OpenResponse { connection: self.clone(), _place: place }, admission)
     }
 
-    /// Completes when the client has long been idle, or has not read a response. It may refuse a response by flow
-    /// control, which no timeout of the socket notices.
+    /// Asks a client that has long been idle to leave. Completes if it doesn't.
     async fn timed_out(&self) {
         loop {
             sleep(CHECK_EVERY).await;
-            let Responses { open, last_ended_at, .. } = &*self.responses.lock();
-            let idle_for = if open.is_empty() { last_ended_at.elapsed() } else { Duration::ZERO };
-            if idle_for >= IDLE_TIMEOUT + CHECK_EVERY
-                || open.values().flatten().any(|since| since.elapsed() >= STALL_TIMEOUT)
-            {
+            let Responses { open_count, last_ended_at, idle_timeout } = *self.responses.lock();
+            let idle_for = if open_count == 0 { last_ended_at.elapsed() } else { Duration::ZERO };
+            if idle_for >= IDLE_TIMEOUT + CHECK_EVERY {
                 return;
             }
-            if idle_for >= IDLE_TIMEOUT {
-                self.closing.notify_one();
+            if idle_for >= idle_timeout {
+                self.closing.cancel();
             }
         }
     }
 }
 
+fn date() -> HeaderValue {
+    let now = UNIX_EPOCH + Duration::from_millis(SystemClock.wall_ms());
+    HeaderValue::try_from(httpdate::fmt_http_date(now)).expect("a date is ASCII")
+}
+
 /// Puts `:authority` into the header `Host`, which the guards read. A request that names no host gets an unknown one.
-fn name_host(request: &mut Request<Incoming>) {
+fn name_host(request: &mut Request<RequestBody>) {
     let authority =
         request.uri().authority().and_then(|it| HeaderValue::from_str(it.as_str()).ok());
     let host = authority.or_else(|| request.headers().get(header::HOST).cloned());
     request.headers_mut().insert(header::HOST, host.unwrap_or(HeaderValue::from_static("")));
 }
 
-/// The body of a response, which counts as open until it is dropped.
+/// A response counts as open until this is dropped.
 struct OpenResponse {
-    body: Body,
     connection: Arc<Connection>,
-    number: u64,
     _place: Option<OwnedSemaphorePermit>,
-}
-
-impl HttpBody for OpenResponse {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    /// hyper asks for the next frame once the client has room for it.
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let frame = Pin::new(&mut self.body).poll_frame(context);
-        let waits_since = frame.is_ready().then(Instant::now);
-        self.connection.responses.lock().open.insert(self.number, waits_since);
-        frame
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
 }
 
 impl Drop for OpenResponse {
     fn drop(&mut self) {
         let mut responses = self.connection.responses.lock();
-        responses.open.remove(&self.number);
+        responses.open_count -= 1;
         responses.last_ended_at = Instant::now();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+
     use axum::Extension;
     use axum::http::HeaderMap;
     use axum::routing::get;
-    use hyper::client::conn::http2::handshake;
+    use hyper::body::Incoming;
+    use hyper::client::conn::http2::{SendRequest, handshake};
+    use hyper_util::rt::{TokioExecutor, TokioIo};
+    use tokio::task::JoinHandle;
     use tokio::time::timeout;
 
     use super::*;
 
-    /// Sends requests to a port with one free place, and reads no body. Returns how each was admitted, and how long
-    /// the connection lasts.
-    async fn ask(paths: &[&str]) -> (Vec<HeaderValue>, Option<Duration>) {
-        let quiet = async |Extension(peer): Extension<Peer>, headers: HeaderMap| {
-            let seen =
-                format!("{:?} at {}", peer.admission, headers[header::HOST].to_str().unwrap());
-            (
-                [("seen", seen)],
-                Body::from_stream(futures::stream::pending::<Result<String, Infallible>>()),
-            )
-        };
-        let endless = async || {
-            Body::from_stream(futures::stream::repeat(Ok::<_, Infallible>("x".repeat(10_000))))
-        };
-        let router = Router::new().route("/quiet", get(quiet)).route("/endless", get(endless));
-        let peer = Peer { address: ([127, 0, 0, 1], 1).into(), admission: Admission::Regular };
-        let (client, stream) = tokio::io::duplex(4096);
-        let began = Instant::now();
-        let server = tokio::spawn(serve(stream, peer, router, Arc::new(Semaphore::new(1))));
-        let (mut client, connection) =
-            handshake(TokioExecutor::new(), TokioIo::new(client)).await.unwrap();
-        tokio::spawn(connection);
-        let mut responses = Vec::new();
-        for path in paths {
+    /// The client of a port with one free place.
+    struct Client {
+        requests: SendRequest<Body>,
+        server: JoinHandle<()>,
+    }
+
+    impl Client {
+        async fn connect() -> Self {
+            let quiet = async |Extension(peer): Extension<Peer>, headers: HeaderMap| {
+                let host = headers[header::HOST].to_str().unwrap();
+                (
+                    [("seen", format!("{:?} at {host}", peer.admission))],
+                    Body::from_stream(futures::stream::pending::<Result<String, Infallible>>()),
+                )
+            };
+            let endless = async || {
+                Body::from_stream(futures::stream::repeat(Ok::<_, Infallible>("x".repeat(10_000))))
+            };
+            let crowded = async || ([(header::CONNECTION, "close")], Extension(CloseWhenIdle));
+            let router = Router::new()
+                .route("/quiet", get(quiet))
+                .route("/endless", get(endless))
+                .route("/crowded", get(crowded));
+            let peer = Peer { address: ([127, 0, 0, 1], 1).into(), admission: Admission::Regular };
+            let (client, stream) = tokio::io::duplex(4096);
+            let server = tokio::spawn(serve(stream, peer, router, Arc::new(Semaphore::new(1))));
+            let (requests, connection) =
+                handshake(TokioExecutor::new(), TokioIo::new(client)).await.unwrap();
+            tokio::spawn(connection);
+            Self { requests, server }
+        }
+
+        async fn get(&mut self, path: &str) -> Response<Incoming> {
             let request =
                 Request::get(format!("https://weir.test{path}")).header(header::HOST, "localhost");
-            responses
-                .push(client.send_request(request.body(Body::empty()).unwrap()).await.unwrap());
+            self.requests.send_request(request.body(Body::empty()).unwrap()).await.unwrap()
         }
-        let lifetime = timeout(10 * IDLE_TIMEOUT, server)
-            .await
-            .ok()
-            .map(|_| Duration::from_secs(began.elapsed().as_secs()));
-        (responses.iter().filter_map(|it| it.headers().get("seen").cloned()).collect(), lifetime)
+
+        /// How long the connection lasts from now on; `None` if it stays open.
+        async fn time_left(&mut self) -> Option<Duration> {
+            let began = Instant::now();
+            timeout(10 * IDLE_TIMEOUT, &mut self.server).await.ok()?.unwrap();
+            Some(Duration::from_secs(began.elapsed().as_secs()))
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn each_open_response_takes_a_place_and_has_the_authority_as_its_host() {
-        let (seen, lifetime) = ask(&["/quiet"; 3]).await;
+        let mut client = Client::connect().await;
+        let responses =
+            [client.get("/quiet").await, client.get("/quiet").await, client.get("/quiet").await];
+        let seen = responses.each_ref().map(|it| &it.headers()["seen"]);
         assert_eq!(seen, ["Regular at weir.test", "Regular at weir.test", "Spare at weir.test"]);
-        assert_eq!(lifetime, None);
+        assert_eq!(client.time_left().await, None);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_is_idle_or_does_not_read_is_disconnected() {
-        assert_eq!(ask(&["/missing"]).await.1, Some(IDLE_TIMEOUT));
-        assert_eq!(ask(&["/endless"]).await.1, Some(STALL_TIMEOUT));
+    async fn an_idle_client_is_disconnected() {
+        let mut client = Client::connect().await;
+        client.get("/missing").await;
+        assert_eq!(client.time_left().await, Some(IDLE_TIMEOUT));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_that_is_not_read_ends_alone() {
+        let mut client = Client::connect().await;
+        let mut quiet = client.get("/quiet").await.into_body();
+        let unread = client.get("/endless").await.into_body();
+        assert_eq!(client.time_left().await, None);
+        assert!(unread.collect().await.is_err());
+        assert!(timeout(IDLE_TIMEOUT, quiet.frame()).await.is_err(), "the other one has ended");
+        assert_eq!(client.get("/quiet").await.headers()["seen"], "Regular at weir.test");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowded_node_closes_the_connection_of_a_page_only_when_it_is_idle() {
+        let mut client = Client::connect().await;
+        for _ in 0..100 {
+            client.get("/crowded").await;
+            sleep(CROWDED_IDLE_TIMEOUT / 2).await;
+        }
+        assert!(client.time_left().await.unwrap() <= CROWDED_IDLE_TIMEOUT + CHECK_EVERY);
     }
 }

@@ -47,7 +47,11 @@ impl Row for (Bytes, GroupStatus) {
             Some((_, key)) if group.dead_letter_blocked => {
                 format!("{} is no stream, or is being restored", word(key))
             }
-            dead_letter => or_dash(dead_letter.map(|_| group.dead_letters_count)),
+            dead_letter => or_dash(dead_letter.map(|_| match group.own_dead_letters_count {
+                Some(count) => count.to_string(),
+                None if group.dead_letters_count == 0 => "0".to_owned(),
+                None => format!("up to {}", group.dead_letters_count),
+            })),
         };
         vec![
             word(stream),
@@ -73,6 +77,7 @@ impl Row for (Bytes, GroupStatus) {
             "lag": group.lag,
             "pending_count": group.pending_count,
             "dead_letters_count": group.dead_letters_count,
+            "own_dead_letters_count": group.own_dead_letters_count,
             "dead_letter_blocked": group.dead_letter_blocked,
             "lost_count": group.lost_count,
             "blocked_count": group.holds.blocked_count,

@@ -2,8 +2,8 @@
 //! that need time.
 
 use serde_json::Value;
-use tests::client::texts;
-use tests::cluster::{Deployment, edit};
+use tests::client::{http_get, texts};
+use tests::cluster::{Cluster, Deployment, Options, edit};
 use tests::machine::clock::Clocks;
 use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
@@ -104,4 +104,58 @@ fn a_clock_that_was_a_year_ahead_is_named_and_lowered() {
     assert!(lowered.contains("  id        orders\n"), "{lowered}");
     wait_listed(&deployment, &[]);
     assert_eq!([&expire, "XLEN orders"].map(|line| client.text(line)), [":1", ":1"]);
+}
+
+#[test]
+fn losses_and_refusals_reach_the_status_the_metrics_and_the_overview_with_their_group() {
+    let options =
+        Options::one_node().with("[limits]\nconnections_max = 20\n[web]\nenabled = true\n");
+    let cluster = Cluster::start(&options).unwrap();
+    let page = |path| http_get(&cluster.nodes[0].http(), path).unwrap().1;
+    let wait_for =
+        |path, text: &str| until_true(text, HANG_LIMIT, || page(path).contains(text)).unwrap();
+    let mut client = cluster.client(0);
+    for line in [
+        "XADD jobs 1 f v",
+        "XGROUP CREATE jobs failing 0",
+        "XGROUP CREATE jobs slow 0",
+        "XGROUP SETPOLICY jobs failing MAXDELIVER 1 DEADLETTER {jobs}:dead",
+        "XGROUP SETPOLICY jobs slow MAXDELIVER 1 DEADLETTER {jobs}:dead MAXBACKLOG 1",
+        "XREADGROUP GROUP failing c STREAMS jobs >",
+        "XNACK jobs failing FATAL IDS 1 1-0",
+    ] {
+        assert_eq!(client.ask(line).as_error(), None, "{line}");
+    }
+    wait_for(
+        "/metrics",
+        "weir_group_own_dead_letter_entries{stream=\"jobs\",group=\"failing\"} 1\n",
+    );
+    assert_eq!(client.text("XTRIM jobs MAXLEN 0"), ":1");
+    client.ask("XADD jobs 2 f v");
+    assert!(client.text("XADD jobs 3 f v").starts_with("-FULL"));
+    drop(Vec::from_iter((0..30).map(|_| cluster.nodes[0].client())));
+    assert_eq!(http_get(&cluster.nodes[0].http(), "/v1/none").unwrap().0, 404);
+
+    let causes = [
+        "it has too many connections",
+        "the group 'slow' of 'jobs' has lost entries",
+        "the group 'slow' of 'jobs' has reached its MAXBACKLOG",
+    ];
+    for cause in causes {
+        wait_for("/", cause);
+    }
+    let status = cluster.status().unwrap();
+    let kinds =
+        status["problems"].as_array().unwrap().iter().map(|it| it["kind"].as_str().unwrap());
+    assert!(kinds.eq(["connections_refused", "entries_lost", "backlog_full"]), "{status}");
+    let metrics = page("/metrics");
+    for line in [
+        "weir_group_own_dead_letter_entries{stream=\"jobs\",group=\"slow\"} 0",
+        "weir_group_appends_refused{stream=\"jobs\",group=\"slow\"} 1",
+        "weir_refusals_total{reason=\"backlog_full\"} 1",
+        "weir_errors_total{port=\"resp\",reason=\"FULL\"} 1",
+        "weir_errors_total{port=\"http\",reason=\"NO_SUCH_PATH\"} 1",
+    ] {
+        assert!(metrics.lines().any(|it| it == line), "{line}");
+    }
 }

@@ -180,3 +180,39 @@ fn events_resume_at_another_node() {
     let resumed = ["-H", "Last-Event-ID: 2-0"];
     Follower::start(&cluster.nodes[1].http(), "?after=1", &resumed).assert_entry("3-0", "missed");
 }
+
+/// npm's `eventsource` ignores an id outside of an event, and Python's clients misread what is not ASCII.
+#[test]
+#[ignore = "needs curl"]
+fn every_id_that_an_event_source_needs_is_in_an_event_and_events_are_ascii() {
+    let (cluster, _) = one_node("");
+    send(&cluster, 0, &["XADD s 1-0 f Zoë\u{2028}"]);
+    let events = |query: &str, options: &[&str]| {
+        let url = format!(
+            "http://{}/v1/streams/s/events?end_at_last=true{query}",
+            cluster.nodes[0].http()
+        );
+        curl(&[options, &[&url]].concat()).1
+    };
+    let of_event_source = ["-H", "Accept: text/event-stream", "-H", "Cache-Control: no-cache"];
+    let end = format!("event: end\ndata: {{}}\nid: {}\n\n", base::EntryId::MAX);
+    assert_eq!(
+        events("", &of_event_source),
+        format!("retry: 500\nid: 1-0\nevent: position\ndata\n\n{end}")
+    );
+    assert_eq!(events("", &of_event_source[..2]), format!("retry: 500\nid: 1-0\n\n{end}"));
+    assert!(events("&after=0", &of_event_source).contains(r#"{"f":"Zo\u00eb\u2028"}"#));
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn a_page_of_a_listed_origin_may_send_any_header() {
+    let (cluster, _) = one_node("origins = [\"https://shop.test\"]\n");
+    let url = format!("http://{}/v1/streams/s/entries", cluster.nodes[0].http());
+    let asked = "Access-Control-Request-Headers: baggage,traceparent";
+    let preflight =
+        |origin| curl(&["--include", "-X", "OPTIONS", "-H", origin, "-H", asked, &url]).1;
+    let allowed = "access-control-allow-headers: baggage,traceparent\r\n";
+    assert!(preflight("Origin: https://shop.test").contains(allowed));
+    assert!(!preflight("Origin: https://other.test").contains("access-control"));
+}

@@ -9,12 +9,12 @@ use std::path::Path;
 use bytes::Bytes;
 use dialect::RedisDialect;
 use dialect::protocol::arguments::args;
-use dialect::protocol::callable::{CALLABLE, Callable, Commands};
+use dialect::protocol::callable::{self, CALLABLE, Callable, Commands};
 use dialect::protocol::lock_script::hash;
 use script::Value;
 use streams::command::{Stamp, Step};
 use streams::scripting::{Edition, Effect, KeyScope, Script};
-use streams::{Call, Dialect, NoBlocks, Rules, State};
+use streams::{Call, Dialect, NoBlocks, Role, Rules, State};
 
 use crate::manual;
 use crate::table::{by_path, find};
@@ -43,6 +43,11 @@ fn call(edition: Edition, state: &mut State, words: &[Bytes]) -> (Option<Step>, 
         Call::Publish(message) => return (None, Value::Status(format!("{message:?}").into())),
         Call::Step(step) => *step,
     };
+    if let Step::Command(command) = &step {
+        let name = String::from_utf8_lossy(&words[0]).to_lowercase();
+        let appends = matches!(command.role(), Role::Append | Role::MayAppend);
+        assert!(!appends || callable::may_append(&name), "`callable::may_append` lacks {name}");
+    }
     let reply = match &step {
         Step::Command(command) => state.apply(&NoBlocks, NOW, command).unwrap().reply,
         Step::Query(query) => state.answer(&NoBlocks, NOW, query).unwrap(),

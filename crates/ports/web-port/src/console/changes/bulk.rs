@@ -23,7 +23,7 @@ use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, Done, Endpoint, View};
 use crate::console::view::{names, parts, units};
 use crate::console::visit::Visit;
-use crate::site::status_of;
+use crate::site::counted_status_of;
 
 #[derive(Clone, Copy)]
 pub(super) enum Bulk {
@@ -207,7 +207,7 @@ impl<'a> Job<'a> {
         let title = format!("{} all matches", self.bulk.verb());
         let mut page = Page::new(View::DeadLetters, title, body);
         if let Some(failure) = failure {
-            page.status = status_of(failure);
+            page.status = counted_status_of(failure);
         }
         page
     }

@@ -54,6 +54,8 @@ struct Subject<'a> {
     name: Bytes,
     status: GroupStatus,
     holds: Holds,
+    /// `None` while they are being counted.
+    dead_letters: Option<u64>,
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
@@ -61,7 +63,8 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let name = visit.name("group")?;
     let status = visit.client.doing(Operation::ListGroups)?.group(&key, &name).await?;
     let holds = holds::read(visit, &key, &name, BLOCKING_KEYS_MAX).await?;
-    let group = Subject { visit, key, name, status, holds };
+    let dead_letters = visit.site.count_dead_letters().of_group(&key, &status).await;
+    let group = Subject { visit, key, name, status, holds, dead_letters };
     let (consumers, pending) = tokio::join!(group.consumers(), group.pending());
     let body = html! {
         (group.actions())
@@ -126,7 +129,10 @@ impl Subject<'_> {
         if let Some(usage) = self.holds.quotas.filter(|it| it.keys_in_line > 0) {
             figures.push(("Keys waiting for their turn", units::count(usage.keys_in_line)));
         }
-        figures.push(("Dead letters", units::count(self.status.dead_letters_count)));
+        figures.push((
+            "Dead letters",
+            parts::dead_letters_count(self.dead_letters, self.status.dead_letters_count),
+        ));
         figures.push(("Removed before they were handled", units::count(self.status.lost_count)));
         parts::figures(&figures)
     }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use maud::{Markup, html};
+use port_common::dead_letters::Counting;
 use port_common::failure::{CallFailure, if_found};
 use port_common::rights::Operation;
 use streams::reply::GroupStatus;
@@ -50,7 +51,9 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let is_first_page = !visit.params.has("from") && !visit.params.has("group");
     let listed = read(visit).await?;
     let list = if !listed.groups.is_empty() {
-        let reads: Vec<_> = listed.groups.iter().map(|(key, it)| row(visit, key, it)).collect();
+        let counting = visit.site.count_dead_letters();
+        let reads: Vec<_> =
+            listed.groups.iter().map(|(key, it)| row(visit, &counting, key, it)).collect();
         let rows: Vec<_> = stream::iter(reads).buffered(READS_MAX).try_collect().await?;
         table(&COLUMNS, rows)
     } else if listed.next.is_some() {
@@ -109,10 +112,16 @@ async fn read(visit: &Visit<'_>) -> Result<Listed, CallFailure> {
     Ok(Listed { groups, next })
 }
 
-async fn row(visit: &Visit<'_>, key: &Bytes, group: &GroupStatus) -> Result<Markup, CallFailure> {
+async fn row(
+    visit: &Visit<'_>,
+    counting: &Counting<'_>,
+    key: &Bytes,
+    group: &GroupStatus,
+) -> Result<Markup, CallFailure> {
     let name = &group.info.name;
     // The group may have been deleted since it was listed.
     let holds = if_found(holds::read(visit, key, name, 0).await)?.unwrap_or_default();
+    let dead_letters = counting.of_group(key, group).await;
     let dead_letter_key = group.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
     Ok(html! {
         td { (parts::named_link(&Link::stream(key), key)) }
@@ -120,8 +129,8 @@ async fn row(visit: &Visit<'_>, key: &Bytes, group: &GroupStatus) -> Result<Mark
         td.number { (units::count(lag(group))) }
         td.number { (units::count(group.info.pending_count)) }
         td.number {
-            @if let Some(key) = dead_letter_key.filter(|_| group.dead_letters_count > 0) {
-                a.tag.bad href=(Link::dead_letters(key)) { (units::count(group.dead_letters_count)) }
+            @if let Some(key) = dead_letter_key.filter(|_| dead_letters != Some(0)) {
+                a.tag.bad href=(Link::dead_letters(key)) { (parts::dead_letters_count(dead_letters, group.dead_letters_count)) }
             }
         }
     })

@@ -40,7 +40,8 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     let (nodes, rates) = sample;
     let problems = visit.client.shown(&assess(&reports_of(&status, &nodes)).problems);
     let body = html! {
-        (health(&status, &problems, dead_letters_count(visit, &nodes)))
+        (health(&status, &problems, failed_jobs(visit, &nodes)))
+        (losses(visit, &nodes))
         (lacking_figures(&status, &nodes))
         @if visit.client.may(Operation::Monitor, []) { (charts(&rates)) }
         div.columns #lists {
@@ -51,11 +52,36 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     Page::new(View::Overview, "Overview", body).live(true).listing_problems(problems.len())
 }
 
-/// The dead letters of the groups that the user may see. Groups may share a dead-letter stream.
-fn dead_letters_count(visit: &Visit<'_>, nodes: &Nodes) -> u64 {
-    let by_stream =
-        visible_groups(visit, nodes).into_iter().map(|it| (&it.dead_letter_key, it.dead_letters));
-    BTreeMap::from_iter(by_stream).into_values().sum()
+/// The dead letters of the groups that the user may see, and the groups with the most. `None` if there are none.
+fn failed_jobs(visit: &Visit<'_>, nodes: &Nodes) -> Option<Markup> {
+    let mut groups = visible_groups(visit, nodes);
+    groups.retain(|it| it.dead_letters_at_most() > 0);
+    groups.sort_by_key(|it| Reverse(it.dead_letters_at_most()));
+    // Groups whose own letters are not counted yet may share a stream.
+    let mut by_stream: BTreeMap<&[u8], u64> = BTreeMap::new();
+    for group in &groups {
+        let count = by_stream.entry(&group.dead_letter_key).or_default();
+        *count = group.dead_letters.min(*count + group.dead_letters_at_most());
+    }
+    let count = by_stream.into_values().reduce(|sum, count| sum + count)?;
+    Some(html! {
+        (units::counted(count, "dead letter", "dead letters")) ". Most are in "
+        (parts::group_of_stream(&groups[0].key, &groups[0].group)) ". "
+    })
+}
+
+/// All losses of the groups' lives. A problem reports only those that the present leader has seen lately.
+fn losses(visit: &Visit<'_>, nodes: &Nodes) -> Markup {
+    let groups = visible_groups(visit, nodes);
+    let count = groups.iter().filter_map(|it| it.lost).sum();
+    html! {
+        @if let Some(worst) = groups.iter().max_by_key(|it| it.lost).filter(|_| count > 0) {
+            p.muted #losses {
+                "So far, groups have lost " (units::counted(count, "entry", "entries"))
+                " to trims or deletions. Most were in " (parts::group_of_stream(&worst.key, &worst.group)) "."
+            }
+        }
+    }
 }
 
 fn visible_groups<'a>(visit: &Visit<'_>, nodes: &'a Nodes) -> Vec<&'a GroupFigures> {
@@ -63,7 +89,7 @@ fn visible_groups<'a>(visit: &Visit<'_>, nodes: &'a Nodes) -> Vec<&'a GroupFigur
     groups.filter(|it| visit.client.may_use(Operation::ListGroups, &it.key)).collect()
 }
 
-fn health(status: &NodeStatus, problems: &[ProblemRecord], dead_letters_count: u64) -> Markup {
+fn health(status: &NodeStatus, problems: &[ProblemRecord], failed_jobs: Option<Markup>) -> Markup {
     let nodes = units::counted(status.peers.len() as u64, "node", "nodes");
     let shards_count = status.map.as_ref().map_or(0, |map| map.len().into());
     let shards = units::counted(shards_count, "shard", "shards");
@@ -76,10 +102,10 @@ fn health(status: &NodeStatus, problems: &[ProblemRecord], dead_letters_count: u
         }
         @if !problems.is_empty() {
             (parts::problems(problems))
-        } @else if dead_letters_count > 0 {
+        } @else if let Some(failed_jobs) = failed_jobs {
             p.notice #problems {
                 strong { "The cluster is well, but jobs have failed: " }
-                (units::counted(dead_letters_count, "dead letter", "dead letters")) ". "
+                (failed_jobs)
                 (nodes) ", " (shards) "."
             }
         } @else {
@@ -168,8 +194,8 @@ fn group_row(group: &GroupFigures) -> Markup {
             @if group.unhandled() > 0 { (units::span(group.oldest_ms)) }
         }
         td.number {
-            @if group.dead_letters > 0 {
-                a.tag.bad href=(dead_letters) { (units::count(group.dead_letters)) }
+            @if group.dead_letters_at_most() > 0 {
+                a.tag.bad href=(dead_letters) { (parts::dead_letters_count(group.own_dead_letters, group.dead_letters)) }
             }
         }
     }

@@ -107,3 +107,8 @@ fn with_code(text: &str) -> Markup {
         }
     }
 }
+
+/// A group's own dead letters. Until they are counted, the length of its dead-letter stream is their bound.
+pub(crate) fn dead_letters_count(own: Option<u64>, of_stream: u64) -> String {
+    own.map_or_else(|| format!("up to {}", super::units::count(of_stream)), super::units::count)
+}
