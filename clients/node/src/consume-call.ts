@@ -7,6 +7,7 @@ import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
 import { FIRST_ATTEMPT_MS } from "./nodes";
 import { cancelledAtEnd } from "./responses";
+import { HEARTBEAT_MS, type Silence } from "./silence";
 
 export class ConsumeCall {
   /** It is open from its first response. */
@@ -18,14 +19,14 @@ export class ConsumeCall {
 
   constructor(private readonly call: ClientDuplexStream<ConsumeRequest, ConsumeResponse__Output>, first: ConsumeRequest) {
     this.#credit = first.creditEntries ?? 0;
-    call.write(first);
+    call.write({ ...first, heartbeatMs: HEARTBEAT_MS });
   }
 
   /** Ends after `stop`, once the settlements are answered. */
-  async receive(accept: (response: ConsumeResponse__Output) => void, cancel: AbortSignal): Promise<void> {
+  async receive(accept: (response: ConsumeResponse__Output) => void, silence: Silence, cancel: AbortSignal): Promise<void> {
     let hasStopped = false;
     try {
-      for await (const response of cancelledAtEnd(this.call, cancel)) {
+      for await (const response of silence.watch(this.call, cancelledAtEnd(this.call, cancel))) {
         if (this.#state === "opening") this.#state = "open";
         this.#credit -= response.deliveries.length;
         if (response.results.length > 0) this.#answer(response.results);

@@ -69,7 +69,7 @@ export interface Depth {
   waiting: number;
   /** With a worker, or waiting for a retry. */
   pending: number;
-  /** The length of the dead-letter stream, which other groups may share. */
+  /** Given up by this group. While the node is still counting them, the length of the dead-letter stream, which groups may share. */
   dead: number;
 }
 
@@ -141,7 +141,8 @@ export class Group<J extends Job = Job> {
 
   async depth(): Promise<Depth> {
     const group = await this.#nodes.call<Group__Output>((node, ...rest) => node.groups.getGroup(this.#names, ...rest), true);
-    return { waiting: Number(group.lag), pending: Number(group.pendingCount), dead: Number(group.deadLettersCount) };
+    const dead = Number(group.ownDeadLettersCount ?? group.deadLettersCount);
+    return { waiting: Number(group.lag), pending: Number(group.pendingCount), dead };
   }
 
   /**

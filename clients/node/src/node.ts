@@ -2,7 +2,7 @@
 
 import { BlockList, isIP } from "node:net";
 import { checkServerIdentity } from "node:tls";
-import { type ChannelOptions, credentials } from "@grpc/grpc-js";
+import { type ChannelOptions, credentials, type Interceptor } from "@grpc/grpc-js";
 import type { ClusterClient } from "./generated/weir/v1/Cluster";
 import type { GroupsClient } from "./generated/weir/v1/Groups";
 import type { StreamsClient } from "./generated/weir/v1/Streams";
@@ -48,7 +48,7 @@ export interface Node {
   cluster: ClusterClient;
 }
 
-export function connect(address: string, tls: Tls | undefined, proxy: boolean): Node {
+export function connect(address: string, tls: Tls | undefined, proxy: boolean, interceptors: Interceptor[]): Node {
   const host = hostOf(address);
   const options: ChannelOptions = { ...CHANNEL_OPTIONS, "grpc.enable_http_proxy": Number(proxy && mayUseProxy(address)) };
   let security = credentials.createInsecure();
@@ -61,8 +61,8 @@ export function connect(address: string, tls: Tls | undefined, proxy: boolean): 
     });
   }
   closeUnansweredHandshakes(security);
-  const streams = new v1.Streams(address, security, options);
-  const shared = { channelOverride: streams.getChannel() };
+  const streams = new v1.Streams(address, security, { ...options, interceptors });
+  const shared = { channelOverride: streams.getChannel(), interceptors };
   return { address, streams, groups: new v1.Groups(address, security, shared), cluster: new v1.Cluster(address, security, shared) };
 }
 

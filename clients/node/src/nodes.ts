@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type CallOptions, connectivityState, Metadata, type requestCallback } from "@grpc/grpc-js";
 import { errorOf, Failure, Unavailable, UnknownOutcome, WeirError } from "./errors";
 import { Gate } from "./gate";
+import { retryKnownMethods } from "./known-methods";
 import { connect, type Node, PING_TIMEOUT_MS, proxyHint, type Tls } from "./node";
 
 /** The time doubles after each attempt that has used it up, for a slow line or a busy cluster. */
@@ -49,7 +50,7 @@ export class Nodes {
   format = 0;
   readonly #all: Node[];
   readonly #connections = new Map<Node, Connection[]>();
-  readonly #tls?: Tls;
+  readonly #connect: (address: string) => Node;
   readonly #proxy: boolean;
   #connectedAt = performance.now();
   #cluster?: string;
@@ -57,10 +58,11 @@ export class Nodes {
   #isClosed = false;
 
   constructor(addresses: readonly string[], { user, password, tls, timeoutMs = 15_000, proxy = true }: Settings) {
-    this.#tls = tls;
+    const interceptors = [retryKnownMethods()];
+    this.#connect = (address) => connect(address, tls, proxy, interceptors);
     this.#proxy = proxy;
     const areValid = addresses.every((address) => address.includes(":") && !address.includes("://"));
-    this.#all = areValid ? addresses.map((address) => connect(address, tls, proxy)) : [];
+    this.#all = areValid ? addresses.map(this.#connect) : [];
     if (!this.#all[0]) throw new TypeError('name the gRPC ports of the nodes, such as "127.0.0.1:6381,127.0.0.1:6391"');
     this.current = this.#all[0];
     this.timeoutMs = timeoutMs;
@@ -90,7 +92,7 @@ export class Nodes {
   async reserve(node: Node, timeoutMs = PING_TIMEOUT_MS): Promise<Connection> {
     if (this.#isClosed) throw new Error("the client is closed");
     const all = this.#connectionsOf(node);
-    const connection = all.find((it) => it.openCallsCount < OPEN_CALLS_MAX) ?? { stubs: connect(node.address, this.#tls, this.#proxy), openCallsCount: 0 };
+    const connection = all.find((it) => it.openCallsCount < OPEN_CALLS_MAX) ?? { stubs: this.#connect(node.address), openCallsCount: 0 };
     if (!all.includes(connection)) all.push(connection);
     connection.openCallsCount++;
     try {
@@ -124,7 +126,7 @@ export class Nodes {
   #reconnect(node: Node): void {
     if (this.#isClosed || performance.now() - this.#connectedAt < RECONNECT_AFTER_MS) return;
     this.#disconnect(node);
-    Object.assign(node, connect(node.address, this.#tls, this.#proxy));
+    Object.assign(node, this.#connect(node.address));
     this.#connectedAt = performance.now();
   }
 

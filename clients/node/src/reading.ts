@@ -6,9 +6,11 @@ import { bytesOf, Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from 
 import { PositionLost, Trimmed, WeirError } from "./errors";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { RangeResponse__Output } from "./generated/weir/v1/RangeResponse";
+import type { TailResponse__Output } from "./generated/weir/v1/TailResponse";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import type { Nodes } from "./nodes";
 import { responses } from "./responses";
+import { HEARTBEAT_MS, Silence } from "./silence";
 
 /** `"NAME"` for a field with any value, and `"NAME=VALUE"` or `{ NAME: value }` for exactly that field. */
 export type FieldFilter = string | Readonly<Record<string, unknown>>;
@@ -72,9 +74,11 @@ export async function* read(nodes: Nodes, stream: string, all: RangeOptions): As
 export async function* follow(nodes: Nodes, stream: string, all: FollowOptions): AsyncGenerator<Entry> {
   const { until = "", throwIfLost, onCaughtUp, onProgress, ...options } = all;
   const request = { ...requestOf(options), stream, until: fieldText("until", until), reportCaughtUp: onCaughtUp !== undefined };
-  const start = (node: Node) => node.streams.tail(request, nodes.metadata);
+  const start = (node: Node) => node.streams.tail({ ...request, heartbeatMs: HEARTBEAT_MS }, nodes.metadata);
+  const silence = new Silence();
+  const watch = silence.watch.bind(silence)<TailResponse__Output>;
   let hasEnded = false;
-  for await (const response of responses(nodes, { kind: "follower", start, isDone: () => hasEnded, signal: options.signal })) {
+  for await (const response of responses(nodes, { kind: "follower", start, watch, isDone: () => hasEnded, signal: options.signal })) {
     if (request.having || until || request.reportCaughtUp) checkKnowsOptions(response);
     if (response.positionLost) {
       const lost = new PositionLost(stream, idOf(request.after), idOf(response.positionLost.lastId));

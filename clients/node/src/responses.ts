@@ -12,6 +12,8 @@ export interface Read<T> {
   kind: "range" | "follower";
   /** After a failure, it must go on behind the last response. */
   start(node: Node): ClientReadableStream<T>;
+  /** Gets each call with its responses, and may end them early. */
+  watch?(call: ClientReadableStream<T>, responses: AsyncIterable<T>): AsyncIterable<T>;
   isDone(): boolean;
   /** Ends the responses. */
   signal?: AbortSignal;
@@ -68,7 +70,8 @@ async function* responsesAt<T>(nodes: Nodes, node: Node, read: Read<T>, deadline
     const cancelAfter = (ms: number) => setTimeout(() => call.cancel(), Math.min(Math.max(Math.ceil(ms), 1), TIMER_MS_MAX));
     timer = cancelAfter(deadline - performance.now());
     if (read.kind === "follower") call.once("metadata", () => clearTimeout(timer));
-    for await (const response of cancelledAtEnd(call, read.signal)) {
+    const all = cancelledAtEnd(call, read.signal);
+    for await (const response of read.watch?.(call, all) ?? all) {
       clearTimeout(timer);
       yield response;
       if (read.kind === "range") timer = cancelAfter(nodes.timeoutMs);

@@ -17,6 +17,7 @@ export class ValueType {
   readonly #objects: JsonSchema[];
   /** The types of members that the variants declare, and of narrowed variants. */
   readonly #derived = new Map<string, ValueType>();
+  #requiredNullables?: string[];
 
   private constructor(private readonly variants: JsonSchema[], private readonly root: JsonSchema) {
     this.#kinds = variants.every((it) => kindsOf(it).length > 0) ? new Set(variants.flatMap(kindsOf)) : undefined;
@@ -48,6 +49,8 @@ export class ValueType {
 
   /** The type of an object's member, or of a list's item. */
   at(key: string | number): ValueType {
+    const declared = this.#derived.get(`${typeof key} ${key} true`);
+    if (declared) return declared;
     const isItem = typeof key === "number";
     const containers = this.variants.filter((it) => kindsOf(it).length === 0 || kindsOf(it).includes(isItem ? "array" : "object"));
     const own = (it: JsonSchema) => (isItem ? it.prefixItems?.[key] : declares(it, key) ? it.properties?.[key] : undefined);
@@ -68,9 +71,11 @@ export class ValueType {
   }
 
   /** The members that every variant requires, and that may be null. No field is stored for them then. */
-  get requiredNullables(): string[] {
+  get requiredNullables(): readonly string[] {
     const isRequired = (name: string) => this.#objects.every((it) => it.required?.includes(name));
-    return this.isKnown ? (this.#objects[0]?.required ?? []).filter((name) => isRequired(name) && this.at(name).#isNullable) : [];
+    const required = this.isKnown ? (this.#objects[0]?.required ?? []) : [];
+    this.#requiredNullables ??= required.filter((name) => isRequired(name) && this.at(name).#isNullable);
+    return this.#requiredNullables;
   }
 
   /**

@@ -19,6 +19,7 @@ import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import { type Nodes, pauseMs } from "./nodes";
 import { type Batch, type Run, Runs, TIMEOUT_TICKS, type Warn } from "./runs";
 import { stopAtSignals } from "./signals";
+import { Silence } from "./silence";
 
 /** Once handlers have blocked the event loop for this time, the next one waits until the settlements and extensions are done. */
 const BLOCKING_MS = 50;
@@ -66,6 +67,7 @@ export class Worker {
   /** For how long handlers have blocked the event loop since all settlements were last answered. */
   #blockedMs = 0;
   #call?: ConsumeCall;
+  readonly #silence = new Silence();
   #failure: unknown;
 
   constructor(private readonly nodes: Nodes, private readonly names: Names, private readonly handle: Handle, options: WorkOptions) {
@@ -154,7 +156,7 @@ export class Worker {
     try {
       if (this.stopping.aborted) return;
       this.#call = new ConsumeCall(this.nodes.watch(connection.stubs.groups.consume(this.nodes.metadata)), first);
-      await this.#call.receive((response) => this.#accept(response), this.#drainEnded.signal);
+      await this.#call.receive((response) => this.#accept(response), this.#silence, this.#drainEnded.signal);
     } finally {
       this.#call = undefined;
       connection.openCallsCount--;

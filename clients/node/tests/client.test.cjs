@@ -46,6 +46,11 @@ async function fakeNode(t, onRequest) {
   const append = v1.Streams.service.AppendMany;
   const server = new grpc.Server();
   server.addService({ append, check: { ...append, path: "/grpc.health.v1.Health/Check" } }, { append: answer, check: answer });
+  return clientOf(t, server);
+}
+
+/** @type {(t: import("node:test").TestContext, server: grpc.Server) => Promise<Client>} */
+async function clientOf(t, server) {
   const port = await new Promise((resolve) => server.bindAsync("127.0.0.1:0", grpc.ServerCredentials.createInsecure(), (_, it) => resolve(it)));
   const client = new Client({ nodes: `127.0.0.1:${port}`, timeoutMs: 120_000 });
   t.after(() => client.close().then(() => server.forceShutdown()));
@@ -380,7 +385,7 @@ test("a bad job of a batch is its only dead letter, and an incomplete batch runs
 
 test("thousands of followers starve no other call", async (t) => {
   const client = new Client({ nodes: (await temporaryServer(t)).grpc, timeoutMs: 120_000 });
-  // A node takes 2,000 followers on one connection.
+  // More than a node takes on one connection.
   const streams = Array.from({ length: process.env.WEIR_TEST_LONG ? 10_000 : 2200 }, (_, n) => `s${n}`);
   const stop = new AbortController();
   const followers = streams.map((it) => client.follow(it, { after: "0", signal: stop.signal }));
@@ -457,3 +462,22 @@ test("a password file is read as people save it", async (t) => {
     assert(await new Client().append("s", { n: 1 }));
   }
 });
+
+for (const kind of ["follower", "worker"]) {
+  test(`a ${kind} goes on after missing heartbeats, and after a 404 of a method that has worked`, async (t) => {
+    const failures = [undefined, { code: grpc.status.UNIMPLEMENTED }, { code: grpc.status.PERMISSION_DENIED, details: "the third call" }];
+    /** @type {grpc.handleBidiStreamingCall<object, object>} */
+    const answer = (call) => {
+      const failure = failures.shift();
+      if (failure) call.emit("error", failure);
+      else call.write({ heartbeatMs: 20 });
+    };
+    const check = { ...v1.Streams.service.Append, path: "/grpc.health.v1.Health/Check" };
+    const server = new grpc.Server();
+    const methods = { tail: v1.Streams.service.Tail, consume: v1.Groups.service.Consume, check };
+    server.addService(methods, { tail: answer, consume: answer, check: (_, done) => done(null, {}) });
+    const client = await clientOf(t, server);
+    const done = kind === "follower" ? all(client.follow("s")) : client.group("s", "g").work(() => {}, { warn() {} });
+    await assert.rejects(done, /the third call/);
+  });
+}

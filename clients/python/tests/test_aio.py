@@ -15,7 +15,7 @@ import pytest
 import weir
 from weir.testing import Server, work_until_empty
 
-# A node takes 2,000 followers on one connection.
+# More followers than a node takes on one connection.
 STREAMS = [f"s{n}" for n in range(10_000 if os.environ.get("WEIR_TEST_LONG") else 2200)]
 
 

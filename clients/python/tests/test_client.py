@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -154,7 +155,9 @@ def test_dead_letters_are_counted_and_redriven(weir_client: weir.Client) -> None
     group = weir_client.group("jobs", "g").declare()
     weir_client.append("jobs", {"n": 1})
     assert group.depth() == (1, 0, 0)
+    sharing = weir_client.group("jobs", "h").declare()
     work_until_empty(group, reject)
+    assert sharing.depth() == (1, 0, 0)
     assert (group.depth(), group.redrive(), group.depth()) == ((0, 0, 1), (1, 0), (0, 1, 0))
     with pytest.raises(KeyError, match="typo"):
         work_until_empty(group, lambda job: job["typo"])
@@ -578,3 +581,50 @@ def test_a_password_file_is_read_as_people_save_it(
     for encoding in ["utf-8", "utf-8-sig", "utf-16"]:
         (tmp_path / "password").write_bytes("# Ann's\r\n\r\n#sécret\r\nolder".encode(encoding))
         assert weir.Client().append("s", {"n": 1})
+
+
+class SilentNode(grpc.GenericRpcHandler):
+    """Like a proxy: the first call of a method falls silent after confirming heartbeats, the second gets a 404, and the third is refused for good."""
+
+    def __init__(self) -> None:
+        self.calls_count = 0
+        self.server = grpc.server(ThreadPoolExecutor(4), [self])
+        self.address = f"127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
+        self.server.start()
+
+    def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
+        is_tail = details.method.endswith("/Tail")
+
+        def answer(_requests: object, context: grpc.ServicerContext) -> Iterator[bytes]:
+            self.calls_count += 1
+            if self.calls_count == 2:
+                context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
+            if self.calls_count == 3:
+                context.abort(grpc.StatusCode.PERMISSION_DENIED, "the third call")
+            ended = threading.Event()
+            context.add_callback(ended.set)
+            yield (streams_pb2.TailResponse if is_tail else groups_pb2.ConsumeResponse)(heartbeat_ms=20).SerializeToString()
+            ended.wait()
+
+        return grpc.stream_stream_rpc_method_handler(answer)
+
+
+@pytest.mark.parametrize("kind", ["follower", "worker", "aio follower", "aio worker"])
+def test_a_call_goes_on_after_missing_heartbeats_and_after_a_404_of_a_method_that_has_worked(kind: str) -> None:
+    node = SilentNode()
+
+    async def handle(_: weir.Job) -> None:
+        pass
+
+    async def use_aio() -> None:
+        client = weir.aio.Client(node.address, timeout=120)
+        await (anext(aiter(client.follow("s"))) if "follower" in kind else client.group("s", "g").worker(handle).run())
+
+    with pytest.raises(weir.Error, match="the third call"):
+        if kind.startswith("aio"):
+            asyncio.run(use_aio())
+        elif kind == "follower":
+            list(weir.Client(node.address, timeout=120).follow("s"))
+        else:
+            weir.Client(node.address, timeout=120).group("s", "g").worker(lambda _: None).run()
+    node.server.stop(None)

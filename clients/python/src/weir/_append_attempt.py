@@ -46,7 +46,7 @@ def _outcome_of(nodes: Nodes, node: Node, result: AppendResult) -> Outcome:
         return [id_of(result.appended.id)]
     failure = result.failure
     error = Error(failure.message or failure.reason, _CODES[failure.code], failure.reason, failure.metadata)
-    return Failure.of(nodes.note_failure(node, error))
+    return Failure.of(nodes.note_failure(node, error, AppendManyRequest))
 
 
 def _append_many(node: Node) -> Any:  # noqa: ANN401

@@ -2,7 +2,11 @@
 
 from collections.abc import Callable, Sequence
 
+from ._silence import Silence
 from .v1 import groups_pb2
+
+REQUEST_TYPES = (groups_pb2.ConsumeRequest, groups_pb2.SettleRequest)
+"""A node that serves the one also serves the other."""
 
 SendRequest = Callable[[groups_pb2.ConsumeRequest | None], None]
 """Queues a request. None ends them."""
@@ -11,8 +15,9 @@ OnResults = Callable[[Sequence[int]], None]
 
 
 class ConsumeCall:
-    def __init__(self, send: SendRequest, first: groups_pb2.ConsumeRequest) -> None:
+    def __init__(self, send: SendRequest, first: groups_pb2.ConsumeRequest, silence: Silence) -> None:
         self._send = send
+        self._silence = silence
         send(first)
         # How many more entries the node may deliver.
         self._credit = first.credit_entries
@@ -25,6 +30,7 @@ class ConsumeCall:
         return self._has_stopped and not self._on_results
 
     def note(self, response: groups_pb2.ConsumeResponse) -> None:
+        self._silence.note_response(response.heartbeat_ms)
         self._is_accepted = True
         self._has_stopped |= response.stopped
         self._credit -= len(response.deliveries)

@@ -3,13 +3,14 @@
 import asyncio
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing, suppress
 from queue import Empty, SimpleQueue
 from typing import Any
 
 import grpc
 
+from ._consume_call import REQUEST_TYPES
 from ._forks import pollers
 from ._handlers import Handlers, Tasks, Threads
 from ._node import Connection
@@ -35,7 +36,6 @@ class Consumer:
         # Guards all that follows.
         self._changed = threading.Condition()
         self._state = WorkerState(plan, self._handlers)
-        self._cancel_call: Callable[[], object] = lambda: None
 
     def run(self) -> None:
         """Works until a stop, or an error that waiting can't mend."""
@@ -81,7 +81,7 @@ class Consumer:
             self._changed.wait_for(state.may_end, self._transport.timeout)
             state.is_settling = False
             self._changed.notify_all()
-            self._cancel_call()
+            self._state.cancel_call()
 
     def _receive(self) -> None:
         try:
@@ -108,10 +108,11 @@ class Consumer:
                 return None
             call = self._state.open_call(requests.put)
             responses = connection.groups.Consume(iter(requests.get, None), metadata=nodes.metadata)
-            self._cancel_call = responses.cancel
+            self._state.cancel_call = responses.cancel
         try:
             nodes.note_cluster(responses.initial_metadata())
             for response in responses:
+                nodes.served.update(REQUEST_TYPES)
                 runs = self._plan.runs_of(response)
                 with self._changed:
                     call.note(response)

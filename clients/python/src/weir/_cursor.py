@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, TypedDict
 
@@ -23,6 +23,7 @@ from ._errors import Error, PositionLost, Trimmed
 from ._node import MESSAGE_BYTES_MAX, Connection
 from ._nodes import log
 from ._settings import Metadata
+from ._silence import HEARTBEAT_MS, Silence
 from .v1.streams_pb2 import RangeRequest, RangeResponse, TailRequest, TailResponse
 
 EntryType = TypeVar("EntryType", bound=Entry, default=Entry)
@@ -71,8 +72,14 @@ class Cursor(ABC):
     stream: str
     raise_if_trimmed: bool
     is_done: bool = False
+    silence: Silence = field(default_factory=Silence)
+    """Only a follower begins to watch its calls."""
 
     is_endless = False
+
+    @property
+    def request_type(self) -> type:
+        return TailRequest if self.is_endless else RangeRequest
 
     @abstractmethod
     def start(self, connection: Connection, metadata: Metadata) -> Any:  # noqa: ANN401
@@ -138,9 +145,11 @@ class _TailCursor(Cursor):
     is_endless = True
 
     def start(self, connection: Connection, metadata: Metadata) -> Any:  # noqa: ANN401
+        self.silence.begin_call()
         return connection.streams.Tail(self.request, metadata=metadata)
 
     def take(self, response: TailResponse) -> Page:
+        self.silence.note_response(response.heartbeat_ms)
         request = self.request
         entries = self._entries_of(response, request.filter, bool(request.having or request.until or request.report_caught_up))
         if response.HasField("position_lost"):
@@ -213,6 +222,7 @@ def follow_cursor(
         having=_field_text("having", having, stored_as),
         until=_field_text("until", until, stored_as),
         report_caught_up=on_caught_up is not None,
+        heartbeat_ms=HEARTBEAT_MS,
         message_bytes_max=MESSAGE_BYTES_MAX,
     )
     return _TailCursor(
@@ -220,12 +230,12 @@ def follow_cursor(
     )
 
 
-def _field_text(option: str, field: FieldFilter, stored_as: StoredAs) -> str:
-    if not isinstance(field, Mapping):
-        return _text(option, field)
-    if len(field) != 1 or "=" in "".join(field) or None in field.values():
+def _field_text(option: str, wanted: FieldFilter, stored_as: StoredAs) -> str:
+    if not isinstance(wanted, Mapping):
+        return _text(option, wanted)
+    if len(wanted) != 1 or "=" in "".join(wanted) or None in wanted.values():
         raise ValueError(f"`{option}` takes one field, such as {{'done': True}}; its name can't have `=`, and its value can't be None")
-    [(name, value)] = field.items()
+    [(name, value)] = wanted.items()
     return f"{name}={stored_as(name, value).decode()}"
 
 

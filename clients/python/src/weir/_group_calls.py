@@ -29,7 +29,7 @@ class Depth(NamedTuple):
     pending: int
     """With a worker, or waiting for a retry."""
     dead: int
-    """The length of the dead-letter stream, which other groups may share."""
+    """Given up by this group. While the node is still counting them, the length of the dead-letter stream, which groups may share."""
 
 
 class Redriven(NamedTuple):
@@ -129,7 +129,8 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
     def _depth(self) -> Calls[Depth]:
         request = groups_pb2.GetGroupRequest(stream=self.stream, group=self.name)
         group = yield Call(lambda node: node.groups.GetGroup, request, repeatable=True)
-        return Depth(group.lag, group.pending_count, group.dead_letters_count)
+        dead = group.own_dead_letters_count if group.HasField("own_dead_letters_count") else group.dead_letters_count
+        return Depth(group.lag, group.pending_count, dead)
 
     def _redrive(self, add_missing: bool) -> Calls[Redriven]:
         request = groups_pb2.RedriveRequest(stream=self.stream, group=self.name, all=True, add_missing=add_missing)

@@ -25,6 +25,9 @@ FIRST_ATTEMPT = 2.0
 # The seconds for which a client with one address keeps a new connection whose calls fail.
 _RECONNECT_AFTER = 1.0
 
+# The request of the health check.
+_PROBE = b""
+
 _NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)"
 
 _T = TypeVar("_T")
@@ -63,6 +66,8 @@ class Nodes:
         self._index = 0
         self.timeout = settings.timeout
         self._has_answer = False
+        self.served: set[type] = set()
+        """The types of the requests that have worked. Each method has a type of its own."""
         self._is_closed = False
         self.metadata = settings.login
         self._cluster: str | None = None
@@ -98,11 +103,14 @@ class Nodes:
         self._is_closed = True
         return [channel for node in self._all for channel in node.channels]
 
-    def note_failure(self, node: Node, failure: grpc.RpcError | Error) -> Error:
+    def note_failure(self, node: Node, failure: grpc.RpcError | Error, request_type: type) -> Error:
         """Leaves a node that doesn't serve. Calls that fail there together move on by one node only."""
         error = failure if isinstance(failure, Error) else error_of(failure)
+        # A proxy that restarts may answer 404, which gRPC turns into this code. An old node that lacks a method sends it, too.
+        if error.code == grpc.StatusCode.UNIMPLEMENTED and not error.reason and request_type in self.served:
+            error = Error(f"a proxy has no route for this call, or the node is too old for it: {error}", metadata={"outcome": "NONE"})
         if error.is_temporary and not error.reason and node.may_use_proxy:
-            error = Error(f"{error}{proxy_hint()}", error.code)
+            error = Error(f"{error}{proxy_hint()}", error.code, metadata=error.metadata)
         index = self._index
         if error.is_temporary and error.reason != "OVERLOADED" and node is self._all[index] and not self._is_closed:
             _log_beside(f"leaving the node {node.address}: {error}")
@@ -112,9 +120,9 @@ class Nodes:
                 self.connect()
         return error
 
-    def check_retry_of_read(self, node: Node, failure: grpc.RpcError | Error, deadline: float) -> None:
+    def check_retry_of_read(self, node: Node, failure: grpc.RpcError | Error, request_type: type, deadline: float) -> None:
         """Raises the error of a read, unless it may go on at another node."""
-        error = self.note_failure(node, failure)
+        error = self.note_failure(node, failure, request_type)
         if not error.is_temporary:
             raise error from None
         if time.monotonic() >= deadline:
@@ -150,10 +158,12 @@ class Nodes:
             if deadline or not self._has_answer:
                 yield from self._probe(node, limit)
             is_sent = True
-            return (yield Send(method(node), request, deadline - time.monotonic() if deadline else limit))
+            response = yield Send(method(node), request, deadline - time.monotonic() if deadline else limit)
         except (grpc.RpcError, Error) as failure:
-            error = self.note_failure(node, failure)
-        return Failure.of(error) if is_sent else Failure(error, may_have_happened=False)
+            error = self.note_failure(node, failure, type(request if is_sent else _PROBE))
+            return Failure.of(error) if is_sent else Failure(error, may_have_happened=False)
+        self.served.add(type(request))
+        return response
 
     def last_error(self, failure: Failure) -> Error:
         """The error of a whole call, from that of its last attempt."""
@@ -166,7 +176,8 @@ class Nodes:
     def _probe(self, node: Node, timeout: float) -> Steps[None]:
         """grpcio doesn't say whether a failed call was sent, so a node must first show that it is there."""
         check = node.channel.unary_unary("/grpc.health.v1.Health/Check", bytes, bytes)
-        yield Send(check, b"", timeout)
+        yield Send(check, _PROBE, timeout)
+        self.served.add(type(_PROBE))
         self._has_answer = True
 
 

@@ -4,20 +4,21 @@ import functools
 import importlib
 import os
 import sys
-import threading
+
+from ._async_poller import async_poller
 
 
 def prepare_for_grpc() -> None:
     """Adapts grpcio to gevent, and refuses a process in which grpcio would hang."""
     if uses_gevent():
         _cooperate_with_gevent()
-    if (_pid_of_first_call() != os.getpid() or _async_poller.is_lost) and not handles_forks():
+    if (_pid_of_first_call() != os.getpid() or async_poller.is_lost) and not handles_forks():
         raise RuntimeError("with GRPC_ENABLE_FORK_SUPPORT=0, grpcio hangs in a forked child; start it by `spawn` or `forkserver`")
 
 
 def prepare_for_async_grpc() -> None:
     """Refuses a process in which grpcio's asyncio channels would hang."""
-    if _async_poller.is_lost:
+    if async_poller.is_lost:
         raise RuntimeError(
             "weir.aio can't work in a child that was forked while its parent used it; use weir.Client here, "
             "or start the child by `spawn` or `forkserver`"
@@ -48,23 +49,3 @@ def _pid_of_first_call() -> int:
 def _cooperate_with_gevent() -> None:
     """gevent runs all threads on one, which a waiting call of grpcio would otherwise block."""
     importlib.import_module("grpc.experimental.gevent").init_gevent()
-
-
-class _AsyncPoller:
-    """grpcio polls for all asyncio channels on one thread, and starts no other while an inherited channel exists."""
-
-    def __init__(self) -> None:
-        self.is_lost = False
-        self._ran_at_fork = False
-
-    def before_fork(self) -> None:
-        self._ran_at_fork = any(thread.name.endswith("(_poll_wrapper)") for thread in threading.enumerate())
-
-    def after_fork_in_child(self) -> None:
-        self.is_lost |= self._ran_at_fork
-
-
-_async_poller = _AsyncPoller()
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_async_poller.before_fork, after_in_child=_async_poller.after_fork_in_child)

@@ -73,7 +73,7 @@ class Entries(BaseEntries[EntryType]):
             except (grpc.RpcError, EndedEarly) as failure:
                 if self._closed.is_set():
                     return
-                self._transport.nodes.check_retry_of_read(node, failure, deadline - pause)
+                self._transport.nodes.check_retry_of_read(node, self._cursor.silence.error or failure, self._cursor.request_type, deadline - pause)
             self._closed.wait(pause)
 
     def _pages_on(self, connection: Connection, deadline: float) -> Iterator[Page]:
@@ -81,12 +81,15 @@ class Entries(BaseEntries[EntryType]):
         self._call = self._cursor.start(connection, nodes.metadata)
         if self._closed.is_set():
             self._call.cancel()
-        with watchdog.cancelling_at(deadline, self._call.cancel):
+        silence = self._cursor.silence
+        with watchdog.cancelling_at(deadline, silence, self._call.cancel):
             nodes.note_cluster(self._call.initial_metadata())
         while True:
-            with watchdog.cancelling_at(math.inf if self._cursor.is_endless else deadline, self._call.cancel):
+            with watchdog.cancelling_at(math.inf if self._cursor.is_endless else deadline, silence, self._call.cancel):
                 response = next(self._call, None)
             if response is None:
                 return
+            nodes.served.add(self._cursor.request_type)
             yield self._cursor.take(response)
             deadline = time.monotonic() + nodes.timeout
+            silence.begin_wait()

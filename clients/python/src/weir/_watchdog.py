@@ -7,6 +7,8 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+from ._silence import Silence
+
 _CHECK_EVERY = 0.1
 
 
@@ -17,34 +19,36 @@ class _Watchdog:
         self.reset()
 
     def reset(self) -> None:
-        self._deadlines: dict[Callable[[], object], float] = {}
+        self._waits: dict[Callable[[], object], tuple[float, Silence]] = {}
         self._lock = threading.RLock()
         self._is_running = False
 
     @contextmanager
-    def cancelling_at(self, deadline: float, cancel: Callable[[], object]) -> Iterator[None]:
-        if deadline < math.inf:
+    def cancelling_at(self, deadline: float, silence: Silence, cancel: Callable[[], object]) -> Iterator[None]:
+        """Also cancels the call if its silence is too long."""
+        if min(deadline, silence.check_at) < math.inf:
             # No thread can start while the interpreter exits.
             with self._lock, suppress(RuntimeError):
-                self._deadlines[cancel] = deadline
+                self._waits[cancel] = (deadline, silence)
                 if not self._is_running:
                     threading.Thread(target=self._watch, name="weir-watchdog", daemon=True).start()
                     self._is_running = True
         try:
             yield
         finally:
-            self._deadlines.pop(cancel, None)
+            self._waits.pop(cancel, None)
 
     def _watch(self) -> None:
         while True:
             time.sleep(_CHECK_EVERY)
             with self._lock:
-                deadlines = self._deadlines.copy()
-                self._is_running = bool(deadlines)
-            if not deadlines:
+                waits = self._waits.copy()
+                self._is_running = bool(waits)
+            if not waits:
                 return
-            for cancel, deadline in deadlines.items():
-                if deadline <= time.monotonic():
+            now = time.monotonic()
+            for cancel, (deadline, silence) in waits.items():
+                if deadline <= now or silence.is_too_long(now):
                     cancel()
 
 

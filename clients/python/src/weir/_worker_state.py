@@ -7,7 +7,7 @@ which may be repeated.
 
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import grpc
 
@@ -19,6 +19,7 @@ from ._job import Reject, Retry, Snooze, is_failure
 from ._node import MESSAGE_BYTES_MAX, Node
 from ._nodes import Call, Calls, Nodes, log
 from ._runs import Batch, Interrupted, Run, Runs
+from ._silence import HEARTBEAT_MS, Silence
 from ._worker_plan import WorkerPlan
 from .v1 import groups_pb2
 
@@ -41,6 +42,9 @@ class WorkerState:
         self._batches = None if plan.max_wait is None else Batches(plan.concurrency, plan.max_wait)
         self._ticked_at = time.monotonic()
         self._call: ConsumeCall | None = None
+        self._silence = Silence()
+        self.cancel_call: Callable[[], object] = lambda: None
+        """Set by whoever opens a call."""
         self.tick_time = min(SIGNAL_CHECK_EVERY, (plan.timeout or math.inf) / _TIMEOUT_TICKS)
         self.unanswered: Batch = []
         """The settlements that are under way. They stay after a failure."""
@@ -55,8 +59,10 @@ class WorkerState:
             consumer=self._plan.name,
             credit_entries=self._free_count(),
             message_bytes_max=MESSAGE_BYTES_MAX,
+            heartbeat_ms=HEARTBEAT_MS,
         )
-        self._call = ConsumeCall(send, first)
+        self._silence.begin_call()
+        self._call = ConsumeCall(send, first, self._silence)
         return self._call
 
     def stop_call(self) -> None:
@@ -72,7 +78,8 @@ class WorkerState:
         """Raises an error that waiting can't mend."""
         if self.is_stopping:
             return
-        error = nodes.note_failure(node, failure or Error("the node has not answered settlements in time"))
+        failure = self._silence.error or failure or Error("the node has not answered settlements in time")
+        error = nodes.note_failure(node, failure, groups_pb2.ConsumeRequest)
         if not error.is_temporary:
             raise error from None
         log.warning("cannot receive from %s, trying again: %s", node.address, error)
@@ -127,7 +134,9 @@ class WorkerState:
         return any(were_awaited)
 
     def tick(self) -> bool:
-        """Gives up the handlers that have taken too long. Returns whether there is news for the node."""
+        """Gives up a silent call, and the handlers that have taken too long. Returns whether there is news for the node."""
+        if self._call and self._silence.is_too_long(time.monotonic()):
+            self.cancel_call()
         late = self._give_up_longer_than(self._plan.timeout) if self._plan.timeout else []
         if late and self._batches:
             self._batches.end(time.monotonic(), has_failed=True)

@@ -9,6 +9,7 @@ from typing import Any
 
 import grpc
 
+from .._consume_call import REQUEST_TYPES
 from .._errors import Error
 from .._handlers import Tasks
 from .._node import Connection
@@ -31,7 +32,6 @@ class Consumer:
         self._state = WorkerState(plan, Tasks(plan, self._finish, owner))
         self._changed = asyncio.Event()
         self._error: Exception | None = None
-        self._cancel_call: Callable[[], object] = lambda: None
 
     def stop(self, error: Exception | None = None) -> None:
         self._error = self._error or error
@@ -51,7 +51,7 @@ class Consumer:
         finally:
             state.is_settling = False
             self.stop()
-            self._cancel_call()
+            self._state.cancel_call()
         if self._error:
             raise self._error
         state.check_confirmed()
@@ -100,12 +100,13 @@ class Consumer:
     async def _consume_on(self, connection: Connection) -> grpc.RpcError | Error | None:
         requests: asyncio.Queue[ConsumeRequest | None] = asyncio.Queue()
         exchange = connection.groups.Consume(metadata=self._session.nodes.metadata)
-        self._cancel_call = exchange.cancel
+        self._state.cancel_call = exchange.cancel
         call = self._state.open_call(requests.put_nowait)
         writing = finish_in_background(_write_all(requests, exchange))
         try:
             self._session.nodes.note_cluster(await result_of(exchange.initial_metadata()))
             while not call.is_done and (response := await result_of(exchange.read())):
+                self._session.nodes.served.update(REQUEST_TYPES)
                 call.note(response)
                 if response.deliveries:
                     self._state.accept(self._plan.runs_of(response))

@@ -35,6 +35,7 @@ class Entries(BaseEntries[EntryType]):
         self._node: Node | None = None
         """The node of the open call; None before the first call."""
         self._call: Any = None
+        self._timer: asyncio.TimerHandle | None = None
         self._resources = ExitStack()
         self._is_closed = False
 
@@ -52,6 +53,7 @@ class Entries(BaseEntries[EntryType]):
         return self._cursor.take(response) if response else None
 
     async def _continue(self, node: Node) -> Response | None:
+        self._cursor.silence.begin_wait()
         try:
             return await self._next_response(time.monotonic() + self._transport.timeout)
         except (grpc.RpcError, Error) as failure:
@@ -70,27 +72,39 @@ class Entries(BaseEntries[EntryType]):
                 self._resources.callback(self._call.cancel)
                 try:
                     session.nodes.note_cluster(await self._before(deadline, self._call.initial_metadata()))
-                    return await self._next_response(deadline)
+                    response = await self._next_response(deadline)
+                    session.nodes.served.add(self._cursor.request_type)
+                    return response
                 except (grpc.RpcError, Error) as failure:
                     await self._pause_after(node, failure, deadline, pause)
         return None
 
     async def _next_response(self, deadline: float) -> Response | None:
-        read = self._call.read()
-        response: Response | None = await (result_of(read) if self._cursor.is_endless else self._before(deadline, read)) or None
+        response: Response | None = await self._before(math.inf if self._cursor.is_endless else deadline, self._call.read()) or None
         if not response:
             self._cursor.check_end_of_call()
         return response
 
     async def _before(self, deadline: float, operation: Awaitable[_T]) -> _T:
-        timer = asyncio.get_running_loop().call_later(deadline - time.monotonic(), self._call.cancel)
+        """Cancels the call at the deadline, or if its silence is too long."""
+        self._check_times(deadline)
         try:
             return await result_of(operation)
         finally:
-            timer.cancel()
+            if self._timer:
+                self._timer.cancel()
+
+    def _check_times(self, deadline: float) -> None:
+        now = time.monotonic()
+        silence = self._cursor.silence
+        if deadline <= now or silence.is_too_long(now):
+            self._call.cancel()
+        elif (check_at := min(deadline, silence.check_at)) < math.inf:
+            self._timer = asyncio.get_running_loop().call_later(check_at - now, self._check_times, deadline)
 
     async def _pause_after(self, node: Node, failure: grpc.RpcError | Error, deadline: float, pause: float) -> None:
         self._resources.close()
         if not self._is_closed:
-            self._transport.session.nodes.check_retry_of_read(node, failure, deadline - pause)
+            cursor = self._cursor
+            self._transport.session.nodes.check_retry_of_read(node, cursor.silence.error or failure, cursor.request_type, deadline - pause)
             await asyncio.sleep(pause)

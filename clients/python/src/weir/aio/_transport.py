@@ -9,12 +9,12 @@ import grpc
 
 from .._append_queue import Batch
 from .._appender import Appender
+from .._async_poller import starting_poller
 from .._nodes import Call, Calls, Nodes, Send, Step
 from .._process import prepare_for_async_grpc
 from .._settings import Settings
 from .._steps import drive_async
 from ._gate import Gate
-from ._poller import starting_poller
 from ._tasks import finish_in_background, result_of
 
 _T = TypeVar("_T")

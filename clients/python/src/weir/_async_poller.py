@@ -4,6 +4,7 @@ The thread leaves a pointer to its stack in grpcio, and unlike the blocking clie
 child, grpcio ends the inherited calls and follows that pointer, so the stack must stay as it was.
 """
 
+import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -23,3 +24,23 @@ def starting_poller() -> Iterator[None]:
             yield
         finally:
             threading.stack_size(usual_bytes)
+
+
+class _AsyncPoller:
+    """In a child, grpcio starts no other such thread while an inherited channel exists."""
+
+    def __init__(self) -> None:
+        self.is_lost = False
+        self._ran_at_fork = False
+
+    def before_fork(self) -> None:
+        self._ran_at_fork = any(thread.name.endswith("(_poll_wrapper)") for thread in threading.enumerate())
+
+    def after_fork_in_child(self) -> None:
+        self.is_lost |= self._ran_at_fork
+
+
+async_poller = _AsyncPoller()
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=async_poller.before_fork, after_in_child=async_poller.after_fork_in_child)
