@@ -5,6 +5,7 @@ mod defaults;
 mod log;
 mod payloads;
 mod producers;
+mod proxies;
 
 use std::fs;
 use std::path::PathBuf;
