@@ -156,7 +156,7 @@ fn of_groups(
     let others_count = causes.len().saturating_sub(NAMED_GROUPS_MAX);
     let mut causes = Vec::from_iter(causes.take(NAMED_GROUPS_MAX));
     if let Some(last) = causes.pop_if(|_| others_count > 0) {
-        causes.push(last + format!(". The same holds for {others_count} more groups"));
+        causes.push(last + format!(". The same holds for at least {others_count} more groups"));
     }
     causes.into_iter().map(|cause| kind.clone().at(None, cause, next_step)).collect()
 }
@@ -184,7 +184,7 @@ mod tests {
             causes_now[NAMED_GROUPS_MAX - 1..],
             [
                 "the group 'g' of 's0004' has lost entries: a trim or a deletion has removed 3 that it had not handled. \
-                 The same holds for 95 more groups",
+                 The same holds for at least 95 more groups",
                 "the group 'g' of 's0007' has reached its MAXBACKLOG, so appends are refused",
             ]
         );
