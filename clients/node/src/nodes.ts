@@ -7,6 +7,7 @@ import { errorOf, Failure, Unavailable, UnknownOutcome, WeirError } from "./erro
 import { Gate } from "./gate";
 import { retryKnownMethods } from "./known-methods";
 import { connect, type Node, PING_TIMEOUT_MS, proxyHint, type Tls } from "./node";
+import { SilentCall } from "./silence";
 
 /** The time doubles after each attempt that has used it up, for a slow line or a busy cluster. */
 export const FIRST_ATTEMPT_MS = 2000;
@@ -117,7 +118,7 @@ export class Nodes {
     if (error.isTemporary && error.reason === "" && this.#proxy) error.message += proxyHint(node.address);
     if (error.isTemporary && error.reason !== "OVERLOADED" && node === this.current) {
       this.current = this.#all[(this.#all.indexOf(node) + 1) % this.#all.length] ?? node;
-      if (node === this.current) this.#reconnect(node);
+      if (node === this.current && !(error instanceof SilentCall)) this.#reconnect(node);
     }
     return error;
   }

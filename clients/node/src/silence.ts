@@ -4,15 +4,18 @@
 import type { ClientReadableStream } from "@grpc/grpc-js";
 import { WeirError } from "./errors";
 
-export const HEARTBEAT_MS = 4000;
+export const HEARTBEAT_MS = 3000;
 
 /** A wait is counted in this number of steps, so that a blocked event loop counts only as one. A step is half a heartbeat. */
 const STEPS = 5;
 
 /** The time for a call's first response. After a silent node it is short, since a proxy may choose that node again. */
 const OPENING_MS = 5000;
-const OPENING_AFTER_SILENCE_MS = 2000;
+const OPENING_AFTER_SILENCE_MS = 1000;
 const OPENING_MS_MAX = 10_000;
+
+/** A call was given up. Its connection may be sound, and may carry calls that a proxy has given to other nodes. */
+export class SilentCall extends WeirError {}
 
 /** Watches the calls of one follower or worker, one after the other. */
 export class Silence {
@@ -64,7 +67,7 @@ class Wait {
   constructor(call: { cancel(): void }, awaited: string, stepMs: number, stepsMax: number) {
     this.#timer = setInterval(() => {
       if (++this.stepsCount < stepsMax) return;
-      this.error = new WeirError(`no ${awaited} has come for ${Math.round((stepsMax * stepMs) / 1000)} s`);
+      this.error = new SilentCall(`no ${awaited} has come for ${Math.round((stepsMax * stepMs) / 1000)} s`);
       this.end();
       call.cancel();
     }, Math.ceil(stepMs));

@@ -25,9 +25,9 @@ pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval of the heartbeats that followers and consumers ask for, in milliseconds.
-pub(crate) const HEARTBEAT_MS: u32 = 4000;
+pub(crate) const HEARTBEAT_MS: u32 = 3000;
 
-/// A call is given up after this many halves of that interval without a response: 10 s.
+/// A call is given up after this many halves of that interval without a response: 7.5 s.
 pub(crate) const MISSED_HALF_BEATS_MAX: u32 = 5;
 
 /// The longest that any attempt to start a follower or a consumer may take.

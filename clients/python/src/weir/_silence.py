@@ -8,14 +8,14 @@ import time
 
 from ._errors import Error
 
-HEARTBEAT_MS = 4000
+HEARTBEAT_MS = 3000
 
 # A wait is counted in this number of steps, so that a pause of this process counts only as one. A step is half a heartbeat.
 _STEPS = 5
 
 # The seconds for a call's first response. After a silent node they are few, since a proxy may choose that node again.
 _OPENING = 5.0
-_OPENING_AFTER_SILENCE = 2.0
+_OPENING_AFTER_SILENCE = 1.0
 _OPENING_MAX = 10.0
 
 
