@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 /// Bytes of log entries that one read returns; a single larger entry is returned whole. This bounds
-/// the memory in use while a follower catches up, or while entries are applied again after a start.
+/// the memory in use while a follower catches up, or while entries are applied again after a start. After that start,
+/// openraft reads each newly committed range whole; the limits on unapplied log entries bound those.
 pub(crate) const READ_BYTES_MAX: usize = 1024 * 1024;
 
 /// Dirty bytes at which a shard is checkpointed. They occupy memory that can't be released, and

@@ -21,12 +21,6 @@ use openraft_rt::{AsyncRuntime, OptionalSend, Select2, Select3, Select4};
 use openraft_rt_tokio::TokioRuntime;
 use shard_api::tasks::spawn_unwatched;
 
-/// Lower limit for openraft's timeouts on requests to peers. openraft waits for the reply to a
-/// heartbeat as long as its interval, and for a vote `election_timeout_min`. A distant peer always
-/// needs longer, though it is alive. `group::network` sets the real timeouts and ends each request
-/// itself; this value is above all of them that matter.
-const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(10);
-
 thread_local! {
     static STATE: Cell<Option<u64>> = const { Cell::new(None) };
 }
@@ -107,7 +101,7 @@ impl AsyncRuntime for Runtime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(instant::wait_for(duration.max(PEER_TIMEOUT_MIN)), future)
+        TokioRuntime::timeout(instant::wait_for(duration), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

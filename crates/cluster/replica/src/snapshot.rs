@@ -29,7 +29,7 @@ use store::Pin;
 use crate::holds::Hold;
 use crate::machine::Broken;
 use crate::root_meta::RootMeta;
-use crate::runtime::types::{CommittedLeaderId, DecodeError, SnapshotMeta};
+use crate::runtime::types::{CommittedLeaderId, DecodeError, Membership, SnapshotMeta};
 use crate::state::Replica;
 use reader::SnapshotReader;
 use staging::StagedParts;
@@ -54,7 +54,7 @@ const KEEP: u16 = u16::MAX;
 const CHECKSUM_BYTES: usize = 4;
 
 /// openraft's snapshot type.
-pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, u64, (), SnapshotData>;
+pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 /// A snapshot to send, or one that was received.
 pub enum SnapshotData {

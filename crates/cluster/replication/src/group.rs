@@ -14,6 +14,7 @@ pub mod network;
 mod open_session;
 pub mod pulse;
 pub mod refills;
+pub(crate) mod role;
 pub mod serve;
 pub mod sessions;
 pub mod shard;

@@ -43,11 +43,11 @@ pub type LeaderId = <TypeConfig as RaftTypeConfig>::LeaderId;
 pub(crate) type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 pub type LogId = openraft::LogId<CommittedLeaderId>;
 pub type Vote = openraft::impls::Vote<LeaderId>;
-pub(crate) type Payload = EntryPayload<Proposal, u64, ()>;
+pub(crate) type Payload = EntryPayload<Proposal, Membership>;
 pub type Entry = openraft::Entry<CommittedLeaderId, Payload>;
 pub type Membership = openraft::Membership<u64, ()>;
-pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, u64, ()>;
-pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeaderId, u64, ()>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
+pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeaderId, Membership>;
 pub type Metrics = openraft::RaftMetrics<TypeConfig>;
 
 /// The contents of a log entry: an encoded batch of commands, or a command of the meta group.
@@ -200,7 +200,7 @@ pub(crate) fn encode_membership(membership: &Membership, out: &mut BytesMut) {
         put_count(out, config.len());
         config.iter().for_each(|node| out.put_u64_le(*node));
     }
-    let learners: Vec<u64> = membership.learner_ids().collect();
+    let learners: Vec<u64> = membership.non_write_voter_ids().collect();
     put_count(out, learners.len());
     learners.iter().for_each(|node| out.put_u64_le(*node));
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use base::{NodeId, ShardId};
 use futures::Stream;
 use openraft::errors::{NetworkError, RPCError, Unreachable};
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use replica::runtime::types::TypeConfig;
 use replica::state::Replica;
 use tokio::time::{Instant, Sleep};
@@ -152,7 +152,7 @@ where
     /// that entry.
     fn log_lost_entries(&self, appended: &Appended) {
         let Target { lane, peer, shard, .. } = &self.target;
-        if let (Lane::Urgent, Err(StreamAppendError::Conflict(at))) = (lane, appended) {
+        if let (Lane::Urgent, Err(AppendError::Conflict { log_id: at, .. })) = (lane, appended) {
             tracing::error!(
                 %peer, %shard, acknowledged = at.index,
                 "a follower lost log entries that it had acknowledged, and receives them again: \

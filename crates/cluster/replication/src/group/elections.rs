@@ -17,7 +17,6 @@ use base::planted::{Bug, is_planted};
 use base::{Feature, NodeId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
 use openraft_rt::{AsyncRuntime, Instant as _};
@@ -77,7 +76,7 @@ impl Elector {
     /// Watches the leader, and campaigns when this node is the chosen candidate. Returns when the group
     /// ends.
     pub async fn run(self, group: RaftGroup) {
-        let mut server = group.raft.server_metrics();
+        let mut role = group.role_changes();
         let mut gone = self.router.gone.subscribe();
         let mut ask_again = ASK_EVERY;
         while let Ok(pause) = self.step(&group, ask_again).await {
@@ -85,11 +84,10 @@ impl Elector {
             let due = runtime::Instant::now() + pause;
             tokio::select! {
                 biased;
-                changed = server.changed() => {
+                changed = role.changed() => {
                     if changed.is_err() {
                         return;
                     }
-                    drop(server.borrow_and_update());
                     self.router.report_outdated.notify_one();
                 }
                 Ok(()) = gone.changed() => ask_again = ASK_AGAIN_FIRST,

@@ -1,18 +1,16 @@
-//! Drives a group's heartbeats, and keeps openraft's timer off while it can have nothing to do.
+//! Sends a leader's heartbeats, and decides when openraft's election timer runs. Nothing else switches that timer.
 //!
-//! openraft looks at its timers about five times in each heartbeat interval, at other moments in each
-//! group. On a node with many shards, that is most of what an idle node does. Here, all
-//! leaders of a node send their heartbeats at the same moment, so they share one write to each peer, and a
-//! follower that hears its leader doesn't look at all. Election timers keep their random times.
+//! openraft would send heartbeats at other moments in each group. Here, all leaders of a node send them at the same
+//! moment, so they share one write to each peer.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft_rt::AsyncRuntime;
 use replica::runtime::Runtime;
 use replica::runtime::types::TypeConfig;
+use tokio::time::{Instant, sleep_until};
 
 use crate::group::shard::{RaftGroup, Times};
 use crate::peers::router::Router;
@@ -22,8 +20,7 @@ const PATIENCE_LEASES_MAX: u32 = 8;
 
 /// Runs until the group ends.
 pub async fn run(group: RaftGroup, router: Arc<Router>, times: Times) {
-    let mut role = group.raft.server_metrics();
-    group.raft.runtime_config().heartbeat(false);
+    let mut role = group.role_changes();
     while let Ok(period) = step(&group, &router, times).await {
         tokio::select! {
             biased;
@@ -31,14 +28,14 @@ pub async fn run(group: RaftGroup, router: Arc<Router>, times: Times) {
                 if changed.is_err() {
                     return;
                 }
-                drop(role.borrow_and_update());
             }
+            () = sleep_until(group.quiet_until), if Instant::now() < group.quiet_until => {}
             () = Runtime::sleep(router.until_multiple_of(period)) => {}
         }
     }
 }
 
-/// Sends a leader's heartbeats, or decides whether openraft's timer runs. Returns the longest time until
+/// Sends a leader's heartbeats, or decides whether the election timer runs. Returns the longest time until
 /// the next step.
 async fn step(
     group: &RaftGroup,
@@ -54,9 +51,9 @@ async fn step(
         router.patience.extend(patience);
     }
 
-    let config = group.raft.runtime_config();
     if group.leads() {
-        config.tick(false);
+        // openraft would let a leader campaign whose transfer has failed, and thus undo its abdication.
+        switch_timer(group, false);
         group.raft.trigger().heartbeat().await?;
         return Ok(times.heartbeat);
     }
@@ -70,8 +67,20 @@ async fn step(
     {
         router.patience.extend(patience.saturating_sub(silence));
     }
-    let may_campaign =
-        || !router.is_silence_expected() && !router.health().should_abstain(&group.voters());
-    config.tick(silence.is_none_or(|silence| silence >= half_timeout) && may_campaign());
+    let may_campaign = || {
+        Instant::now() >= group.quiet_until
+            && !router.is_leaving()
+            && !router.is_silence_expected()
+            && !router.health().should_abstain(&group.voters())
+    };
+    switch_timer(group, silence.is_none_or(|silence| silence >= half_timeout) && may_campaign());
     Ok(half_timeout)
+}
+
+fn switch_timer(group: &RaftGroup, is_on: bool) {
+    let config = group.raft.runtime_config();
+    // Even a switch that changes nothing wakes openraft's core.
+    if config.is_elect_enabled() != is_on {
+        config.elect(is_on);
+    }
 }

@@ -52,13 +52,14 @@ async fn begin_snapshot(
 }
 
 async fn vote(group: &RaftGroup, head: &[u8]) -> Result<Content, ServeError> {
-    let request = wire::decode_vote_request(head)?;
-    let response = group.raft.vote(request).await?;
+    let candidacy = wire::decode_vote_request(head)?;
+    let own = group.raft.with_raft_state(|state| *state.vote_ref()).await?;
+    let response = group.raft.vote(candidacy.for_voter(own)).await?;
     Ok(wire::encode_vote_response(&response).into())
 }
 
 async fn pre_vote(group: &RaftGroup, head: &[u8]) -> Result<Content, ServeError> {
-    let request = wire::decode_vote_request(head)?;
+    let request = wire::decode_vote_request(head)?.request;
     let response = group.raft.pre_vote(request).await?;
     Ok(wire::encode_vote_response(&response).into())
 }

@@ -8,7 +8,7 @@ use base::{NodeId, ShardId};
 use futures::FutureExt;
 use journal::Journal;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::Fatal;
+use openraft::errors::{Fatal, RaftError};
 use openraft::{Config, ServerState, SnapshotPolicy};
 use openraft_rt::Instant as _;
 use replica::log::LogStore;
@@ -28,6 +28,7 @@ use crate::group::feed::Feed;
 use crate::group::history::HistoryCheck;
 use crate::group::leadership::Leadership;
 use crate::group::network::Network;
+use crate::group::role::{self, RoleChanges};
 use crate::group::slots::Slots;
 use crate::group::spares::Followers;
 use crate::peers::router::Router;
@@ -62,7 +63,8 @@ pub struct RaftGroup {
     pub shard: ShardId,
     pub raft: Raft,
     pub replica: Arc<Replica>,
-    /// The node grants no vote before this time.
+    role: RoleChanges,
+    /// The node grants no vote and doesn't campaign before this time.
     pub(crate) quiet_until: Instant,
     /// How long a majority's answer allows reads: see [`Times::lease`].
     pub(crate) lease: Duration,
@@ -92,7 +94,7 @@ pub struct GroupSetup {
     pub quiet: bool,
 }
 
-fn config(shard: ShardId, times: Times, quiet: bool) -> Config {
+fn config(shard: ShardId, times: Times) -> Config {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: shard.to_string(),
@@ -103,7 +105,9 @@ fn config(shard: ShardId, times: Times, quiet: bool) -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: 1000,
-        enable_elect: !quiet,
+        // The pulse sends the heartbeats, and decides when the election timer runs.
+        enable_heartbeat: false,
+        enable_elect: false,
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
         // A follower loses acknowledged log entries if its disk lied about a sync, or if its files
@@ -128,11 +132,11 @@ pub(super) struct LeaderContact {
 }
 
 impl RaftGroup {
-    /// Starts openraft for the group. A quiet group may campaign once its quiet time is over.
+    /// Starts openraft for the group. It needs a [pulse](super::pulse) to send heartbeats and to campaign.
     pub async fn start(setup: GroupSetup) -> Result<Self, StartError> {
         let GroupSetup { node, map, replica, journal, router, times, fatal, quiet } = setup;
         let shard = replica.shard();
-        let config = config(shard, times, quiet).validate()?;
+        let config = config(shard, times).validate()?;
         let leadership = Leadership::new(router.clone(), times.election.1);
         let elector = Elector::new(router.clone(), times);
         let timeout = times.election.1;
@@ -144,22 +148,18 @@ impl RaftGroup {
         log.raise_vote_to_log();
         let machine = StateMachine(replica.clone());
         let raft = Raft::new(node.0, Arc::new(config), network, log, machine).await;
-        let raft = raft.map_err(|fatal| StartError::Load(Box::new(fatal)))?;
-        let mut quiet_until = Instant::now();
-        if quiet {
-            quiet_until += times.quiet();
-            let raft = raft.clone();
-            shard_api::tasks::spawn(async move {
-                tokio::time::sleep_until(quiet_until).await;
-                raft.runtime_config().elect(true);
-            });
-        }
+        let raft = raft.map_err(|error| match error {
+            RaftError::APIError(config) => StartError::from(config),
+            RaftError::Fatal(fatal) => StartError::Load(Box::new(fatal)),
+        })?;
+        let quiet_until = Instant::now() + if quiet { times.quiet() } else { Duration::ZERO };
         let slots = Slots { shard, map };
         let lease = times.lease();
         let feed = Feed::default();
         let thread = Thread(tokio::runtime::Handle::current());
         Ok(Self {
             shard,
+            role: role::watch(&raft),
             raft,
             replica,
             quiet_until,
@@ -173,6 +173,18 @@ impl RaftGroup {
             continuation: Continuation::default(),
             thread,
         })
+    }
+
+    /// False also for a group that was started for the same shard at another time.
+    pub fn is_clone_of(&self, other: &Self) -> bool {
+        self.role.same_channel(&other.role)
+    }
+
+    /// The changes of this replica's role from now on.
+    pub(crate) fn role_changes(&self) -> RoleChanges {
+        let mut changes = self.role.clone();
+        changes.mark_unchanged();
+        changes
     }
 
     /// Returns `None` while no leader is known for the current term.
@@ -250,9 +262,9 @@ impl RaftGroup {
 
     /// Waits until this replica no longer considers `leader` the leader, or the group has ended.
     pub async fn leader_other_than(&self, leader: NodeId) {
-        let mut server = self.raft.server_metrics();
+        let mut role = self.role_changes();
         while self.leader() == Some(leader) {
-            if server.changed().await.is_err() {
+            if role.changed().await.is_err() {
                 return;
             }
         }

@@ -333,7 +333,7 @@ async fn commit_if_in_log(
 ) -> Result<(), ServeError> {
     let last = meta.last_log_id;
     let append = wire::Append { vote, prev_log_id: last, entries: Vec::new(), leader_commit: last };
-    group.raft.append_entries(append).await?;
+    drop(group.raft.append_entries(append).await?);
     Ok(())
 }
 
@@ -390,9 +390,9 @@ mod tests {
                     tokio::task::yield_now().await;
                 }
             });
-            assert!(group.raft.append_entries(uncommitted).await.unwrap().is_success());
+            assert!(group.raft.append_entries(uncommitted).await.unwrap().is_ok());
             assert_eq!(install(&group, vote, snapshot).await.unwrap(), vote);
-            assert!(group.raft.append_entries(commit).await.unwrap().is_success());
+            assert!(group.raft.append_entries(commit).await.unwrap().is_ok());
             let wait = group.raft.wait(Some(Duration::from_secs(30)));
             wait.applied_index(Some(15), "all entries are applied").await.unwrap();
             assert_eq!(group.replica.hash(), (last, hash_at(15)));
@@ -431,8 +431,8 @@ mod tests {
                     tokio::task::yield_now().await;
                 }
             });
-            assert!(!group.raft.append_entries(heartbeat(2)).await.unwrap().is_success());
-            assert!(group.raft.append_entries(heartbeat(3)).await.unwrap().is_success());
+            assert!(group.raft.append_entries(heartbeat(2)).await.unwrap().is_err());
+            assert!(group.raft.append_entries(heartbeat(3)).await.unwrap().is_ok());
         });
     }
 

@@ -16,8 +16,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use replica::runtime::types::{
     DecodeError, FieldReader, LogId, SnapshotMeta, TypeConfig, VOTE_BYTES, Vote, decode_entry,
@@ -25,7 +25,7 @@ use replica::runtime::types::{
 };
 
 pub(crate) type Append = AppendEntriesRequest<TypeConfig>;
-pub(crate) type Appended = StreamAppendResult<TypeConfig>;
+pub(crate) type Appended = AppendResult<TypeConfig>;
 
 pub(crate) fn encode_append(append: &Append) -> (Bytes, Vec<Bytes>) {
     let mut head = BytesMut::with_capacity(64 + 21 * append.entries.len());
@@ -71,11 +71,11 @@ pub(crate) fn encode_appended(appended: &Appended) -> Bytes {
             out.put_u8(1);
             encode_log_id(matched.as_ref(), &mut out);
         }
-        Err(StreamAppendError::Conflict(at)) => {
+        Err(AppendError::Conflict { log_id: at, .. }) => {
             out.put_u8(2);
             encode_log_id(Some(at), &mut out);
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             out.put_u8(3);
             out.put_slice(&encode_vote(vote));
         }
@@ -83,32 +83,55 @@ pub(crate) fn encode_appended(appended: &Appended) -> Bytes {
     out.freeze()
 }
 
+/// A reply has no room for openraft's hint, so the leader finds the end of the common log by bisection.
+fn conflict(log_id: LogId) -> AppendError<TypeConfig> {
+    AppendError::Conflict { log_id, hint: None }
+}
+
 pub(crate) fn decode_appended(bytes: &[u8]) -> Result<Appended, DecodeError> {
     let mut reader = FieldReader::new("append reply", bytes);
     let appended = match reader.u8()? {
         1 => Ok(reader.log_id()?),
-        2 => Err(StreamAppendError::Conflict(some_log_id(&mut reader)?)),
-        3 => Err(StreamAppendError::HigherVote(vote(&mut reader)?)),
+        2 => Err(conflict(some_log_id(&mut reader)?)),
+        3 => Err(AppendError::HigherVote(vote(&mut reader)?)),
         _ => return Err(reader.error("unknown tag")),
     };
     reader.end()?;
     Ok(appended)
 }
 
+/// A request for a vote, as it arrives.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Candidacy {
+    pub(crate) request: VoteRequest<TypeConfig>,
+    /// Whether the leader of the term before has transferred its leadership to the candidate.
+    pub(crate) is_transfer: bool,
+}
+
+impl Candidacy {
+    /// The request for a voter that has the vote `own`. openraft lets a transfer end a lease only if the request
+    /// names the leader with that lease. A term has one leader, so the candidate's term tells which one that is.
+    pub(crate) fn for_voter(self, own: Vote) -> VoteRequest<TypeConfig> {
+        let is_next = own.leader_id.term.checked_add(1) == Some(self.request.vote.leader_id.term);
+        let leadership_transfer_from = (self.is_transfer && is_next).then_some(own);
+        VoteRequest { leadership_transfer_from, ..self.request }
+    }
+}
+
 pub(crate) fn encode_vote_request(request: &VoteRequest<TypeConfig>) -> Bytes {
     let mut out = BytesMut::with_capacity(40);
     out.put_slice(&encode_vote(&request.vote));
     encode_log_id(request.last_log_id.as_ref(), &mut out);
-    out.put_u8(u8::from(request.leadership_transfer));
+    out.put_u8(u8::from(request.leadership_transfer_from.is_some()));
     out.freeze()
 }
 
-pub(crate) fn decode_vote_request(bytes: &[u8]) -> Result<VoteRequest<TypeConfig>, DecodeError> {
+pub(crate) fn decode_vote_request(bytes: &[u8]) -> Result<Candidacy, DecodeError> {
     let mut reader = FieldReader::new("vote request", bytes);
-    let mut request = VoteRequest::new(vote(&mut reader)?, reader.log_id()?);
-    request.leadership_transfer = reader.u8()? != 0;
+    let request = VoteRequest::new(vote(&mut reader)?, reader.log_id()?);
+    let is_transfer = reader.u8()? != 0;
     reader.end()?;
-    Ok(request)
+    Ok(Candidacy { request, is_transfer })
 }
 
 pub(crate) fn encode_vote_response(response: &VoteResponse<TypeConfig>) -> Bytes {
@@ -253,8 +276,8 @@ mod tests {
         for appended in [
             Ok(None),
             Ok(Some(log_id(4, 5))),
-            Err(StreamAppendError::Conflict(log_id(1, 2))),
-            Err(StreamAppendError::HigherVote(some_vote(9))),
+            Err(conflict(log_id(1, 2))),
+            Err(AppendError::HigherVote(some_vote(9))),
         ] {
             let bytes = encode_appended(&appended);
             assert_eq!(decode_appended(&bytes), Ok(appended));
@@ -262,11 +285,26 @@ mod tests {
         }
     }
 
+    /// Otherwise a late transfer could elect its target while a later leader answers reads under its lease.
     #[test]
-    fn votes_and_transfers_round_trip() {
-        let mut request = VoteRequest::new(some_vote(4), Some(log_id(3, 3)));
-        request.leadership_transfer = true;
-        assert_eq!(decode_vote_request(&encode_vote_request(&request)), Ok(request));
+    fn a_transfer_ends_only_the_lease_of_the_leader_of_the_term_before() {
+        let plain = VoteRequest::new(some_vote(4), Some(log_id(3, 3)));
+        let transfer =
+            VoteRequest { leadership_transfer_from: Some(some_vote(3)), ..plain.clone() };
+        let received = |request, own_term| {
+            let candidacy = decode_vote_request(&encode_vote_request(request)).unwrap();
+            candidacy.for_voter(some_vote(own_term))
+        };
+        assert_eq!(received(&transfer, 3), transfer);
+        assert_eq!(received(&plain, 3), plain);
+        for own_term in [2, 4, 5, u64::MAX] {
+            assert_eq!(received(&transfer, own_term), plain);
+        }
+        assert_eq!(encode_vote_request(&transfer)[VOTE_BYTES + 17..], [1]);
+    }
+
+    #[test]
+    fn vote_replies_and_transfers_round_trip() {
         let response = VoteResponse::new(some_vote(4), None, true);
         assert_eq!(decode_vote_response(&encode_vote_response(&response)), Ok(response));
         let transfer = TransferLeaderRequest::new(some_vote(4), 3, Some(log_id(4, 4)));

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use openraft::async_runtime::watch::{Watch, WatchReceiver};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use topology::health::Shedding;
 
+use crate::group::role::RoleChanges;
 use crate::group::shard::RaftGroup;
 use crate::peers::router::Router;
 use crate::peers::router::report::Report;
@@ -22,11 +22,6 @@ const RETRY: Duration = Duration::from_millis(20);
 
 /// How often to check whether a leader on this node still reaches a majority.
 const MAJORITY_CHECK_EVERY: Duration = Duration::from_millis(50);
-
-/// Reports of a group about its leader.
-type Leaders = <<replica::runtime::Runtime as openraft::AsyncRuntime>::Watch as Watch>::Receiver<
-    openraft::metrics::RaftServerMetrics<replica::runtime::types::TypeConfig>,
->;
 
 /// A change that may affect a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +45,7 @@ pub struct Route {
     reports: watch::Receiver<BTreeMap<NodeId, Report>>,
     reported: Option<(u64, NodeId)>,
     shedding: watch::Receiver<Shedding>,
-    leaders: Option<Leaders>,
+    leaders: Option<RoleChanges>,
     /// The leader according to the local replica or the peers' reports, when the target was last determined.
     known: Option<NodeId>,
     target: Option<NodeId>,
@@ -195,7 +190,7 @@ impl Route {
                     return Change::End;
                 }
                 self.here = self.current.borrow_and_update().clone();
-                self.leaders = self.here.as_ref().map(|here| here.group.raft.server_metrics());
+                self.leaders = self.here.as_ref().map(|here| here.group.role_changes());
                 // A refusal may have named this node.
                 self.hint = None;
                 Change::RaftGroup
@@ -204,13 +199,12 @@ impl Route {
     }
 }
 
-/// Waits for the next report of a group; forever if there is no group.
-async fn leader_changed(leaders: &mut Option<Leaders>) {
-    let Some(reports) = leaders else { return std::future::pending().await };
-    match reports.changed().await {
-        Ok(()) => drop(reports.borrow_and_update()),
-        // The group has ended; another may take its place.
-        Err(_) => *leaders = None,
+/// Waits until the local replica's role changes; forever if there is no group.
+async fn leader_changed(leaders: &mut Option<RoleChanges>) {
+    let Some(changes) = leaders else { return std::future::pending().await };
+    // The group may have ended. Another may take its place.
+    if changes.changed().await.is_err() {
+        *leaders = None;
     }
 }
 

@@ -209,7 +209,6 @@ impl LeaderTransfers {
             // targets would otherwise compete in the same election.
             let seconds = usize::try_from(began.elapsed().as_secs()).unwrap_or(0);
             for group in &led {
-                group.raft.runtime_config().elect(false);
                 let mut voters = self.successors.caught_up(group);
                 prefer(&mut voters, |it| !self.gauge.is_full(it));
                 self.successors.keep_healthiest(group, &mut voters);

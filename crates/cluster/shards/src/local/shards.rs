@@ -306,10 +306,20 @@ impl LocalShards {
                 Some(openraft::errors::Fatal::StorageError(error)) => {
                     return Err(FatalCause::unlocated(NodeError::Refused(error.to_string())));
                 }
+                // openraft says no more than this after a panic in `apply`, which may have left the state half changed.
+                Some(openraft::errors::Fatal::Stopped) if self.is_meant_to_run(&group) => {
+                    let cause = format!("the state machine of shard {} has ended", group.shard);
+                    return Err(FatalCause::unlocated(NodeError::Refused(cause)));
+                }
                 Some(openraft::errors::Fatal::Stopped) | None => {}
             }
         }
         Ok(())
+    }
+
+    /// Whether this node has neither closed this very group nor begun to stop.
+    fn is_meant_to_run(&self, group: &RaftGroup) -> bool {
+        !self.is_stopping() && self.group(group.shard).is_some_and(|it| it.is_clone_of(group))
     }
 
     /// Ends a shard's group, and syncs everything that its log has received. Returns false if none

@@ -6,7 +6,7 @@ use shard_api::format;
 
 use super::ShardService;
 
-/// What [`ShardService::panic_core`] panics with.
+/// The message of a simulated panic.
 pub const SIMULATED_PANIC: &str = "a simulated error in the core";
 
 impl ShardService {
@@ -15,6 +15,15 @@ impl ShardService {
         if let Some(group) = self.parts().groups.get(shard) {
             let panicked = group.raft.with_raft_state(|_| panic!("{SIMULATED_PANIC}"));
             let _: Result<(), _> = panicked.await;
+        }
+    }
+
+    /// Makes the task panic that applies a group's log entries, as an error in `apply` would.
+    pub async fn panic_state_machine(&self, shard: ShardId) {
+        if let Some(group) = self.parts().groups.get(shard) {
+            let panicked =
+                group.raft.external_state_machine_request(|_| panic!("{SIMULATED_PANIC}"));
+            drop(panicked.await);
         }
     }
 

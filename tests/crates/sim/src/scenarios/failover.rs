@@ -90,6 +90,23 @@ fn a_follower_that_was_away_too_long_gets_a_snapshot() {
 }
 
 #[test]
+fn a_node_whose_state_machine_panics_ends() {
+    scenario(async |cluster| {
+        let leader = cluster.leader(ShardId(0));
+        let follower = cluster.other(leader);
+        let panic = async |cluster: &mut Cluster| {
+            cluster.call(follower, async |node| node.panic_state_machine(ShardId(0)).await).await;
+            let failure = cluster.failure(follower, 10).await.to_string();
+            assert!(failure.contains("the state machine of shard 0 has ended"), "{failure}");
+            cluster.crash(follower);
+            cluster.start(follower).await.unwrap();
+        };
+        let writes = cluster.load_during(&[leader], panic).await;
+        cluster.settle(&writes).await;
+    });
+}
+
+#[test]
 fn a_group_whose_core_panics_is_rebuilt() {
     scenario(async |cluster| {
         let panic = async |cluster: &mut Cluster| {

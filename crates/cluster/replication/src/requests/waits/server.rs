@@ -10,18 +10,15 @@ use base::NodeId;
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::metrics::RaftServerMetrics;
-use openraft::type_config::alias::WatchReceiverOf;
 use replica::machine::Broken;
 use replica::machine::data::{Data, EventReceiver};
-use replica::runtime::types::TypeConfig;
 use streams::CommandRun;
 use streams::command::Command;
 use streams::reply::{Entry, Reply};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
+use crate::group::role::RoleChanges;
 use crate::group::typed::DataGroup;
 use crate::peers::clock::LeaderClock;
 use crate::peers::router::Router;
@@ -73,7 +70,7 @@ pub struct WaitServer {
     events: EventReceiver,
     wants_events: Arc<AtomicBool>,
     proposed: FuturesUnordered<BoxFuture<'static, (ProposedRead, Option<Reply<Entry>>)>>,
-    role: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    role: RoleChanges,
     tick: Interval,
 }
 
@@ -91,7 +88,7 @@ impl WaitServer {
             waits: LeaderWaits::new(),
             events: group.replica.with(|data| data.events_while(wants_events.clone())),
             wants_events,
-            role: group.raft.server_metrics(),
+            role: group.role_changes(),
             group,
             clock,
             router,
@@ -121,7 +118,6 @@ impl WaitServer {
             request = self.requests.recv() => self.receive(request?),
             changed = self.role.changed() => {
                 changed.ok()?;
-                drop(self.role.borrow_and_update());
                 if self.group.leads() { Vec::new() } else { self.step(Input::Deposed(self.group.leader())) }
             }
         })
