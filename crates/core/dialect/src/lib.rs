@@ -10,7 +10,7 @@
 //! | `spec` | the description of a command: name, arity, keys, flags |
 //! | `protocol` | Redis's conventions: parsing of arguments, texts of errors, shapes of replies |
 //! | `commands` | one file for each command or family: from arguments to a request |
-//! | `table` | every command on keys with its parser |
+//! | `table` | every command on keys with its parser and its documentation |
 //! | `calls` | the calls of scripts |
 
 mod calls;

@@ -174,6 +174,30 @@ pub struct Doc {
     /// The first version of Redis with this command.
     pub since: &'static str,
     pub complexity: &'static str,
+    /// The arguments behind the name.
+    pub syntax: &'static str,
+    /// Where and why the command differs from Redis's. The manual puts it behind a colon.
+    pub differences: &'static str,
+}
+
+/// Documents a command that takes no arguments, and behaves as in Redis.
+pub const fn doc(
+    group: DocGroup,
+    since: &'static str,
+    complexity: &'static str,
+    summary: &'static str,
+) -> Doc {
+    Doc { summary, group, since, complexity, syntax: "", differences: "" }
+}
+
+impl Doc {
+    pub const fn with_syntax(self, syntax: &'static str) -> Self {
+        Self { syntax, ..self }
+    }
+
+    pub const fn with_differences(self, differences: &'static str) -> Self {
+        Self { differences, ..self }
+    }
 }
 
 /// The group of a command, as Redis's documentation sorts them.

@@ -1,13 +1,10 @@
 //! The reference of all commands in docs/reference/commands.md: syntax, cost, and differences from Redis.
 
-mod notes;
-
 use std::fmt::Write;
 
-use dialect::spec::{DocGroup, ONLY_WEIR};
+use dialect::spec::{Doc, DocGroup, ONLY_WEIR};
 
 use crate::table::{Control, Handler, Row, all};
-use notes::{Note, note};
 
 /// Explains the word that [`cost`] returns.
 const COSTS: &str = "
@@ -69,13 +66,11 @@ fn write_entry(page: &mut String, row: &Row) {
 fn write_command(page: &mut String, row: &Row) {
     let spec = &row.spec;
     let name = name_of(row);
-    let Note { syntax, differences } = note(&name);
+    let Doc { summary, since, complexity, syntax, differences, .. } = *spec.doc;
     let level = if spec.container.is_some() { "####" } else { "###" };
     let request = format!("{name} {syntax}");
-    add(page, format_args!("\n{level} {name}\n\n{}\n\n", spec.doc.summary));
+    add(page, format_args!("\n{level} {name}\n\n{summary}\n\n"));
     add(page, format_args!("    {}\n\n", request.trim_end()));
-    let since = spec.doc.since;
-    let complexity = spec.doc.complexity;
     let cost = cost(&row.handler);
     match since {
         ONLY_WEIR => add(page, format_args!("* Only in Weir. {complexity}. Cost: {cost}.\n")),
@@ -119,14 +114,11 @@ mod tests {
     use crate::table::rows;
 
     #[test]
-    fn every_command_has_an_entry_and_every_note_belongs_to_a_command() {
+    fn every_command_has_an_entry() {
         let page = manual();
         for row in rows().filter(|row| row.spec.name != "HELP") {
             let name = name_of(row);
             assert!(page.contains(&format!("# {name}\n")), "{name} is missing");
-        }
-        for name in notes::names() {
-            assert!(page.contains(&format!("# {name}\n")), "{name} is not in the table");
         }
     }
 
@@ -136,7 +128,7 @@ mod tests {
             let name = name_of(row);
             let arity = row.spec.arity;
             let takes_arguments = arity.unsigned_abs() as usize > name.split(' ').count();
-            assert!(!takes_arguments || !note(&name).syntax.is_empty(), "{name} has no syntax");
+            assert!(!takes_arguments || !row.spec.doc.syntax.is_empty(), "{name} has no syntax");
         }
     }
 }

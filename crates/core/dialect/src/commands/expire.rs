@@ -7,78 +7,10 @@ use streams::query::Query;
 
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, DocGroup};
 
 /// An upper bound on any clock reading, in Unix milliseconds. A relative expiry time plus this bound must fit
 /// an `i64`.
 const CLOCK_MS_MAX: i64 = 1 << 43;
-
-pub static EXPIRE: Doc = Doc {
-    summary: "Sets the time to live of a key in seconds.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub static PEXPIRE: Doc = Doc {
-    summary: "Sets the time to live of a key in milliseconds.",
-    group: DocGroup::Generic,
-    since: "2.6.0",
-    complexity: "O(1)",
-};
-
-pub static EXPIREAT: Doc = Doc {
-    summary: "Sets the expiry time of a key as a Unix time in seconds.",
-    group: DocGroup::Generic,
-    since: "1.2.0",
-    complexity: "O(1)",
-};
-
-pub static PEXPIREAT: Doc = Doc {
-    summary: "Sets the expiry time of a key as a Unix time in milliseconds.",
-    group: DocGroup::Generic,
-    since: "2.6.0",
-    complexity: "O(1)",
-};
-
-pub static PERSIST: Doc = Doc {
-    summary: "Removes the expiry time of a key.",
-    group: DocGroup::Generic,
-    since: "2.2.0",
-    complexity: "O(1)",
-};
-
-pub static TTL: Doc = Doc {
-    summary: "Returns the time to live of a key in seconds: -1 if it does not expire, -2 if it \
-              does not exist.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub static PTTL: Doc = Doc {
-    summary: "Returns the time to live of a key in milliseconds: -1 if it does not expire, -2 if \
-              it does not exist.",
-    group: DocGroup::Generic,
-    since: "2.6.0",
-    complexity: "O(1)",
-};
-
-pub static EXPIRETIME: Doc = Doc {
-    summary: "Returns the expiry time of a key as a Unix time in seconds: -1 if it does not \
-              expire, -2 if it does not exist.",
-    group: DocGroup::Generic,
-    since: "7.0.0",
-    complexity: "O(1)",
-};
-
-pub static PEXPIRETIME: Doc = Doc {
-    summary: "Returns the expiry time of a key as a Unix time in milliseconds: -1 if it does not \
-              expire, -2 if it does not exist.",
-    group: DocGroup::Generic,
-    since: "7.0.0",
-    complexity: "O(1)",
-};
 
 pub fn expire(args: Args<'_>) -> Result<Command, SyntaxError> {
     set(args, |time| from_now(time.checked_mul(1000)?), "expire")

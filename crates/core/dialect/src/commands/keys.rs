@@ -6,51 +6,6 @@ use streams::query::Query;
 
 use crate::protocol::arguments::Args;
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static DEL: Doc = Doc {
-    summary: "Deletes keys. Each shard deletes its own keys atomically; several shards are not \
-              atomic together.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1) for each key",
-};
-
-pub static UNLINK: Doc = Doc {
-    summary: "Deletes keys, exactly as DEL does: the contents are always freed in the background.",
-    group: DocGroup::Generic,
-    since: "4.0.0",
-    complexity: "O(1) for each key",
-};
-
-pub static EXISTS: Doc = Doc {
-    summary: "Counts how many of the given keys exist. A key that is given twice counts twice.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1) for each key",
-};
-
-pub static TOUCH: Doc = Doc {
-    summary: "Counts how many of the given keys exist, as EXISTS does: keys have no access times.",
-    group: DocGroup::Generic,
-    since: "3.2.1",
-    complexity: "O(1) for each key",
-};
-
-pub static TYPE: Doc = Doc {
-    summary: "Returns the type of a key: `stream`, `string`, `hash`, `set`, `zset`, or `none` if \
-              it does not exist.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static DBSIZE: Doc = Doc {
-    summary: "Returns the number of keys in all shards.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(1) for each shard",
-};
 
 pub fn remove(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(Command::Key(KeyCommand::Delete { keys: args[1..].to_vec() }))

@@ -5,44 +5,6 @@ use streams::command::{Command, KeyCommand, ShardCommand};
 
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub(crate) static RENAME: Doc = Doc {
-    summary: "Renames a key and overwrites the destination. Both names must be in one shard.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static RENAMENX: Doc = Doc {
-    summary: "Renames a key if the new name is free. Both names must be in one shard.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static COPY: Doc = Doc {
-    summary: "Copies a key of up to 64 MiB, with the groups and pending entries of a stream. Both \
-              names must be in one shard.",
-    group: DocGroup::Generic,
-    since: "6.2.0",
-    complexity: "O(N) in the number of blocks and pending entries",
-};
-
-pub(crate) static FLUSHALL: Doc = Doc {
-    summary: "Deletes all keys. Each shard deletes its own keys atomically; the contents are \
-              freed in the background.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(N) in the number of keys",
-};
-
-pub(crate) static FLUSHDB: Doc = Doc {
-    summary: "Deletes all keys, exactly as FLUSHALL does: there is one database.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(N) in the number of keys",
-};
 
 pub(crate) fn rename(args: Args<'_>) -> Result<Command, SyntaxError> {
     parse_rename(args, false)

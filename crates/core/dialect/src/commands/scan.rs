@@ -8,33 +8,9 @@ use streams::query::Query;
 use crate::protocol::arguments::{Args, integer, is_word, unsigned};
 use crate::protocol::error::SyntaxError;
 use crate::protocol::key_type;
-use crate::spec::{Doc, DocGroup};
 
 /// Redis's default for COUNT.
 const COUNT_DEFAULT: u64 = 10;
-
-pub static SCAN: Doc = Doc {
-    summary: "Iterates over the keys, shard by shard. A key that exists during the whole \
-              iteration is returned; it is returned twice only if it was deleted and created \
-              again.",
-    group: DocGroup::Generic,
-    since: "2.8.0",
-    complexity: "O(N) in COUNT",
-};
-
-pub static KEYS: Doc = Doc {
-    summary: "Returns the keys that match a pattern. Shards answer separately, not at one moment.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(N) in the number of keys",
-};
-
-pub(crate) static RANDOMKEY: Doc = Doc {
-    summary: "Returns a random key.",
-    group: DocGroup::Generic,
-    since: "1.0.0",
-    complexity: "O(1) for each shard",
-};
 
 /// The options of SCAN and its relatives. Each command refuses those that are not its own.
 pub(super) struct ScanOptions<'a> {

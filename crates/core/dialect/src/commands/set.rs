@@ -6,63 +6,6 @@ use streams::string::{Condition, Expiry, SetReply, StringCommand};
 use super::string_options::{COMPARISONS, TIMES, expiry_of, parse};
 use crate::protocol::arguments::{Args, integer};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static SET: Doc = Doc {
-    summary: "Sets a string, with an optional condition and expiry time.",
-    group: DocGroup::String,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub static SETNX: Doc = Doc {
-    summary: "Sets a string unless its key exists.",
-    group: DocGroup::String,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub static SETEX: Doc = Doc {
-    summary: "Sets a string with a time to live in seconds.",
-    group: DocGroup::String,
-    since: "2.0.0",
-    complexity: "O(1)",
-};
-
-pub static PSETEX: Doc = Doc {
-    summary: "Sets a string with a time to live in milliseconds.",
-    group: DocGroup::String,
-    since: "2.6.0",
-    complexity: "O(1)",
-};
-
-pub static GETSET: Doc = Doc {
-    summary: "Sets a string, and returns its previous value.",
-    group: DocGroup::String,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub static MSET: Doc = Doc {
-    summary: "Sets several strings atomically.",
-    group: DocGroup::String,
-    since: "1.0.1",
-    complexity: "O(1) for each key",
-};
-
-pub static MSETNX: Doc = Doc {
-    summary: "Sets several strings atomically, unless any of their keys exists.",
-    group: DocGroup::String,
-    since: "1.0.1",
-    complexity: "O(1) for each key",
-};
-
-pub static MSETEX: Doc = Doc {
-    summary: "Sets several strings atomically, with an optional condition and expiry time.",
-    group: DocGroup::String,
-    since: "8.4.0",
-    complexity: "O(1) for each key",
-};
 
 pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
     let options = parse("set", &[&["NX", "XX", "GET", "KEEPTTL"], TIMES, COMPARISONS], &args[3..])?;

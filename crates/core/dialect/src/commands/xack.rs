@@ -4,14 +4,6 @@ use streams::command::{Command, SettlementCommand};
 
 use crate::protocol::arguments::{Args, ids};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Removes entries from the pending entries of a group.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1) for each id",
-};
 
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let key = args[1].clone();

@@ -8,14 +8,6 @@ use streams::command::{Add, AddId, AddOptions, Command, Producer, Trim};
 use super::xtrim::TrimOptions;
 use crate::protocol::arguments::{Args, Sequence, id as parse_id, id_parts, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static DOC: Doc = Doc {
-    summary: "Appends an entry to a stream, and creates the stream if it does not exist.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1), plus O(N) in the number of trimmed entries",
-};
 
 /// The arguments of an XADD request between its key and its fields.
 struct Head {

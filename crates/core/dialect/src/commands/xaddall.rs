@@ -9,24 +9,7 @@ use super::xadd::producer;
 use super::xgroup_policy::set_once;
 use crate::protocol::arguments::{Args, id, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup, Keys, ONLY_WEIR};
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Appends up to 1,000 entries to a stream, all or none, and returns their consecutive \
-              ids. FIELDS counts the pairs of one entry. IFLAST and IDMP apply to all entries \
-              together.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1) for each entry",
-};
-
-pub(crate) static MULTI_DOC: Doc = Doc {
-    summary: "Appends up to 1,000 entries to up to 16 streams of one slot, all or none, and returns the ids of \
-              all entries in order. Each stream may have its own IFLAST, whose error then ends with its key.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1) for each entry",
-};
+use crate::spec::Keys;
 
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     match of_stream(&args[1], &args[2..])? {

@@ -4,7 +4,6 @@ use streams::command::{AutoClaim, Command, DeliveryCommand};
 
 use crate::protocol::arguments::{Args, interval_start, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
 
 /// Redis's default for COUNT.
 const COUNT_DEFAULT: u64 = 100;
@@ -12,14 +11,6 @@ const COUNT_DEFAULT: u64 = 100;
 /// The largest COUNT that Redis accepts. It scans ten times as many entries, and a larger number
 /// would overflow (CVE-2022-35951).
 const COUNT_MAX: i64 = i64::MAX / 16;
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Transfers pending entries that have been idle for long to another consumer, \
-              starting at an id.",
-    group: DocGroup::Stream,
-    since: "6.2.0",
-    complexity: "O(1) if COUNT is small",
-};
 
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let min_idle = resp::signed(&args[4]).ok_or(SyntaxError::MinIdle("XAUTOCLAIM"))?;

@@ -7,17 +7,6 @@ use streams::policy::Retention;
 
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static DOC: Doc = Doc {
-    summary: "Sets for how long a stream remembers the ids of idempotent producers, and how many \
-              of each. Ids that it already remembers are kept, unlike in Redis. KEEP-MS, KEEP-BYTES \
-              and KEEP-LEN set the retention: the age, size and length beyond which the cluster \
-              removes the oldest entries by itself. 0 removes a limit.",
-    group: DocGroup::Stream,
-    since: "8.6.0",
-    complexity: "O(N) in the number of ids that no longer fit",
-};
 
 const DURATION_SECONDS_MAX: i64 = 86_400;
 const IDS_MAX: i64 = 10_000;

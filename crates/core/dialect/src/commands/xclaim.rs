@@ -4,14 +4,6 @@ use streams::command::{Claim, Command, Delivered, DeliveryCommand};
 
 use crate::protocol::arguments::{Args, id, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, DocGroup};
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Transfers the given pending entries to another consumer of the group.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(log N) for each id",
-};
 
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let min_idle = resp::signed(&args[4]).ok_or(SyntaxError::MinIdle("XCLAIM"))?;

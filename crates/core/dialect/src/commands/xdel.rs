@@ -4,14 +4,6 @@ use streams::command::{Command, StreamCommand};
 
 use crate::protocol::arguments::{Args, ids};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static DOC: Doc = Doc {
-    summary: "Deletes entries of a stream.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1) for each id",
-};
 
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(Command::Stream(StreamCommand::DeleteEntries {

@@ -6,22 +6,6 @@ use streams::command::{Command, References, SettlementCommand, StreamCommand};
 
 use crate::protocol::arguments::{Args, ids, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub(crate) static XDELEX: Doc = Doc {
-    summary: "Deletes entries and reports the result for each. ACKED keeps entries that any \
-              group has yet to read or acknowledge.",
-    group: DocGroup::Stream,
-    since: "8.2.0",
-    complexity: "O(1) for each id; O(N) in the number of groups with DELREF or ACKED",
-};
-
-pub(crate) static XACKDEL: Doc = Doc {
-    summary: "Acknowledges entries for a group and deletes them, atomically.",
-    group: DocGroup::Stream,
-    since: "8.2.0",
-    complexity: "O(1) for each id; O(N) in the number of groups with DELREF or ACKED",
-};
 
 pub(crate) fn delete(args: Args<'_>) -> Result<Command, SyntaxError> {
     let (references, ids) = options(&args[2..])?;

@@ -5,15 +5,6 @@ use streams::command::{Command, SettlementCommand};
 use super::xdelex::counted;
 use crate::protocol::arguments::{Args, ids, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup, ONLY_WEIR};
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Starts ACKWAIT and the idle time anew for those of the entries that the consumer \
-              still owns, and returns their ids. It takes no entry from another consumer.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1) for each id",
-};
 
 pub(crate) fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     if !is_word(&args[4], "IDS") {

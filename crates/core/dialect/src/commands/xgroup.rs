@@ -5,50 +5,6 @@ use streams::command::{Command, GroupCommand, GroupStart};
 
 use crate::protocol::arguments::{Args, id, id_or_end, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, DocGroup};
-
-pub static DOC: Doc = Doc {
-    summary: "Container for commands about groups.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "Depends on the subcommand",
-};
-
-pub static CREATE: Doc = Doc {
-    summary: "Creates a group that reads from an id on, or from the end with $.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1)",
-};
-
-pub static SETID: Doc = Doc {
-    summary: "Sets the last delivered id of a group.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1)",
-};
-
-pub static DESTROY: Doc = Doc {
-    summary: "Deletes a group with its consumers and pending entries.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(N) in the number of pending entries",
-};
-
-pub static CREATECONSUMER: Doc = Doc {
-    summary: "Creates a consumer in a group. Reading creates it as well.",
-    group: DocGroup::Stream,
-    since: "6.2.0",
-    complexity: "O(1)",
-};
-
-pub static DELCONSUMER: Doc = Doc {
-    summary: "Deletes a consumer and its pending entries, which are never delivered again. A group \
-              with a policy delivers them to other consumers.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(N) in the number of the consumer's pending entries",
-};
 
 pub static HELP: &[&str] = &[
     "CREATE <key> <groupname> <id|$> [MKSTREAM] [ENTRIESREAD entries_read]",

@@ -10,31 +10,6 @@ use streams::scripting::Edition;
 use super::xgroup_policy::{between, milliseconds};
 use crate::protocol::arguments::{Args, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup, ONLY_WEIR};
-
-pub(crate) static PAUSE: Doc = Doc {
-    summary: "Stops the deliveries of a group, for a time or until XGROUP RESUME. Its readers find \
-              nothing.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1)",
-};
-
-pub(crate) static RESUME: Doc = Doc {
-    summary: "Ends the pause of a group.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1)",
-};
-
-pub(crate) static HOLDS: Doc = Doc {
-    summary: "Returns what holds a group back: its pause, the number of entries that are blocked by \
-              ORDERBY, and the keys that block most, each with its pending entry and its count. \
-              LARGEST adds the keys of FAIRBY with the most blocked entries.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(N) in the number of keys that block entries",
-};
 
 const KEYS_DEFAULT: u64 = 10;
 

@@ -15,30 +15,6 @@ use streams::scripting::Edition;
 use super::xdelex::counted;
 use crate::protocol::arguments::{Args, ids, integer, interval_end, interval_start, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup, ONLY_WEIR};
-
-pub static SETPOLICY: Doc = Doc {
-    summary: "Sets when a group delivers pending entries again, when it gives them up, and what \
-              holds deliveries back. Without options the group has no policy, as in Redis.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1)",
-};
-
-pub static GETPOLICY: Doc = Doc {
-    summary: "Returns the policy of a group, or nil if it has none.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1)",
-};
-
-pub static REDRIVE: Doc = Doc {
-    summary: "Makes entries of a dead-letter stream pending again, for the groups that gave them \
-              up. ADDMISSING adds those anew that no longer exist; then all groups get them.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(1) for each id",
-};
 
 /// The syntax of each option of XGROUP SETPOLICY.
 const FORMS: [&str; 10] = [

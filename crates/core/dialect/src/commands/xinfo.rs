@@ -4,38 +4,9 @@ use streams::query::Query;
 
 use crate::protocol::arguments::{Args, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, DocGroup};
 
 /// Redis's default for the COUNT of XINFO STREAM FULL: the most items in each list of the reply.
 const FULL_COUNT_DEFAULT: u64 = 10;
-
-pub static DOC: Doc = Doc {
-    summary: "Container for commands that describe streams.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "Depends on the subcommand",
-};
-
-pub static STREAM: Doc = Doc {
-    summary: "Describes a stream; with FULL also its entries, groups and pending entries.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1); with FULL O(N) in the number of returned items",
-};
-
-pub static GROUPS: Doc = Doc {
-    summary: "Lists the groups of a stream.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1) for each group",
-};
-
-pub static CONSUMERS: Doc = Doc {
-    summary: "Lists the consumers of a group.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1) for each consumer",
-};
 
 pub static HELP: &[&str] = &[
     "CONSUMERS <key> <groupname>",

@@ -10,23 +10,6 @@ use streams::scripting::Edition;
 use super::xgroup_policy::milliseconds;
 use crate::protocol::arguments::{Args, ids, interval_end, interval_start, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
-use crate::spec::{Doc, DocGroup, ONLY_WEIR};
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Releases pending entries. They belong to no consumer until a reader with CLAIM \
-              gets them, before any others. A group with a policy delivers them by itself: after \
-              SILENT at once, after FAIL with the policy's delay or DELAY. After FATAL it gives them up.",
-    group: DocGroup::Stream,
-    since: "8.8.0",
-    complexity: "O(1) for each id",
-};
-
-pub(crate) static REASONS: Doc = Doc {
-    summary: "Returns the pending entries that were given back with a reason, each with its last one.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(N) in the number of returned reasons",
-};
 
 pub(crate) fn reasons(args: Args<'_>) -> Result<Query, SyntaxError> {
     let (start, end) = match &args[4..] {

@@ -4,14 +4,6 @@ use streams::query::Query;
 
 use crate::protocol::arguments::{Args, at_least_zero, interval_end, interval_start, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Returns the pending entries of a group, as a summary or one by one.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1) for the summary; O(N) in the number of returned entries",
-};
 
 pub(crate) fn parse(args: Args<'_>) -> Result<Query, SyntaxError> {
     let key = args[1].clone();

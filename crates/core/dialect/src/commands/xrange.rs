@@ -5,21 +5,6 @@ use streams::query::Query;
 
 use crate::protocol::arguments::{Args, at_least_zero, interval_end, interval_start, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub(crate) static XRANGE: Doc = Doc {
-    summary: "Returns the entries between two ids, oldest first.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(N) in the number of returned entries",
-};
-
-pub(crate) static XREVRANGE: Doc = Doc {
-    summary: "Returns the entries between two ids, newest first.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(N) in the number of returned entries",
-};
 
 pub(crate) fn forward(args: Args<'_>) -> Result<Query, SyntaxError> {
     parse(args, &args[2], &args[3], false)

@@ -8,24 +8,6 @@ use streams::query::{After, Query};
 
 use crate::protocol::arguments::{Args, at_least_zero, id, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static XREAD: Doc = Doc {
-    summary: "Returns the entries after an id, from one or more streams of any shards. Can block \
-              until there are any.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(N) in the number of returned entries",
-};
-
-pub static XREADGROUP: Doc = Doc {
-    summary: "Reads as a consumer of a group: new entries, or its own pending ones. Can block \
-              until there are new entries. Streams of different shards are read separately, each \
-              atomically.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(N) in the number of returned entries",
-};
 
 /// The option BLOCK of XREAD and XREADGROUP: how long the read waits for new entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,33 +11,6 @@ use streams::scripting::Edition;
 use super::xgroup_policy::{between, set_once};
 use crate::protocol::arguments::{Args, id, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup, ONLY_WEIR};
-
-pub(crate) static XSCHEDULE: Doc = Doc {
-    summary: "Appends an entry when it is due, and returns the name under which it waits. An entry \
-              that waits under this name already stays, unless REPLACE is given. After IN or AT in \
-              capitals, `name` and `replace` in lower case are fields. It has no option of XADD. \
-              With EVERY or CRON, which need NAME, it is appended again and again. NOOVERLAP \
-              skips its times while a group has yet to finish the last entry.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(log N) in the number of scheduled entries",
-};
-
-pub(crate) static XUNSCHEDULE: Doc = Doc {
-    summary: "Cancels a scheduled entry. Returns 1, or 0 if no entry waits under the name.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(log N) in the number of scheduled entries",
-};
-
-pub(crate) static XSCHEDULED: Doc = Doc {
-    summary: "Returns a cursor for the next call or nil, and scheduled entries in the order in which \
-              they are due: each with its name, its due time in Unix milliseconds and its fields.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(N) in the number of returned entries",
-};
 
 const COUNT_DEFAULT: u64 = 100;
 

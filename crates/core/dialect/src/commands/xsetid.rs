@@ -4,15 +4,6 @@ use streams::command::{Command, StreamCommand};
 
 use crate::protocol::arguments::{Args, id, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static DOC: Doc = Doc {
-    summary: "Sets the last id of a stream, and optionally its counters. For tools that copy \
-              streams.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(1)",
-};
 
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let last_id = id(&args[2])?;

@@ -6,14 +6,6 @@ use streams::command::{Command, Keep, References, StreamCommand, Trim};
 use super::xdelex::references;
 use crate::protocol::arguments::{Args, id, integer, is_word};
 use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, DocGroup};
-
-pub static DOC: Doc = Doc {
-    summary: "Removes the oldest entries of a stream, down to a length or up to an id.",
-    group: DocGroup::Stream,
-    since: "5.0.0",
-    complexity: "O(N) in the number of removed entries; with ~ whole blocks only",
-};
 
 pub fn parse(args: Args<'_>) -> Result<Command, SyntaxError> {
     let mut options = TrimOptions::default();

@@ -6,7 +6,6 @@ use acl::{CATEGORIES, Command, RuleError, Selector};
 use bytes::Bytes;
 use dialect::protocol::arguments::{Args, integer, is_word};
 use dialect::protocol::error::{Echo, SyntaxError};
-use dialect::spec::{Doc, DocGroup};
 use futures::future::BoxFuture;
 use port_common::access::{Access, ChangeError};
 use resp::Writer;
@@ -17,90 +16,6 @@ use topology::UserChanges;
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
 use crate::shared::port::PortState;
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Container for commands about users.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static CAT: Doc = Doc {
-    summary: "Lists the command categories, or the commands of one category.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(N) in the number of commands",
-};
-
-pub(crate) static DELUSER: Doc = Doc {
-    summary: "Deletes users and closes their connections.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(N) in the number of users",
-};
-
-pub(crate) static DRYRUN: Doc = Doc {
-    summary: "Says whether a user may send a request.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static GENPASS: Doc = Doc {
-    summary: "Returns a random password.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static GETUSER: Doc = Doc {
-    summary: "Describes a user.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static LIST: Doc = Doc {
-    summary: "Lists the users and their permissions.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(N) in the number of users",
-};
-
-pub(crate) static LOG: Doc = Doc {
-    summary: "Lists recent denials and failed logins.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static SAVE: Doc = Doc {
-    summary: "Does nothing: users are always on disk.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static SETUSER: Doc = Doc {
-    summary: "Creates a user, or changes its rules.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(N) in the number of users",
-};
-
-pub(crate) static USERS: Doc = Doc {
-    summary: "Lists the names of the users.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(N) in the number of users",
-};
-
-pub(crate) static WHOAMI: Doc = Doc {
-    summary: "Returns the user of this connection.",
-    group: DocGroup::Server,
-    since: "6.0.0",
-    complexity: "O(1)",
-};
 
 static HELP: &[&str] = &[
     "CAT [<category>]",

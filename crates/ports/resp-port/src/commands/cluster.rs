@@ -10,7 +10,6 @@ use std::fmt::Write;
 use base::{ClusterId, NodeId, ShardId};
 use dialect::protocol::arguments::{Args, integer};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 use shard_api::{NodeStatus, PeerStatus, ShardStatus};
 use topology::{SLOTS_COUNT, SlotId, slot_of};
 
@@ -18,41 +17,6 @@ use crate::address::host_and_port;
 use crate::commands::help::write_help;
 use crate::dispatch::slot_keys::SlotQuery;
 use crate::session::HandlerContext;
-
-const fn doc(summary: &'static str, since: &'static str, complexity: &'static str) -> Doc {
-    Doc { summary, group: DocGroup::Cluster, since, complexity }
-}
-
-pub(crate) static DOC: Doc =
-    doc("Container for commands about the cluster.", "3.0.0", "Depends on the subcommand");
-pub(crate) static ASKING: Doc =
-    doc("Does nothing: slots never move between shards.", "3.0.0", "O(1)");
-pub(crate) static READONLY: Doc =
-    doc("Allows this node to answer reads from its own, possibly older, replica.", "3.0.0", "O(1)");
-pub(crate) static READWRITE: Doc = doc("Sends reads to the leaders again.", "3.0.0", "O(1)");
-pub(crate) static HELP_DOC: Doc = doc("Lists the subcommands.", "5.0.0", "O(1)");
-pub(crate) static COUNTKEYSINSLOT: Doc =
-    doc("Returns the number of keys in a slot.", "3.0.0", "O(N) in the keys of its shard");
-pub(crate) static GETKEYSINSLOT: Doc =
-    doc("Returns keys of a slot.", "3.0.0", "O(N) in the keys of its shard");
-pub(crate) static INFO: Doc =
-    doc("Returns the state of the cluster.", "3.0.0", "O(N) in the number of shards");
-pub(crate) static KEYSLOT: Doc =
-    doc("Returns the slot of a key.", "3.0.0", "O(N) in the bytes of the key");
-pub(crate) static LINKS: Doc =
-    doc("Lists this node's connections to other nodes.", "7.0.0", "O(N) in the number of nodes");
-pub(crate) static MYID: Doc = doc("Returns the id of this node.", "3.0.0", "O(1)");
-pub(crate) static MYSHARDID: Doc = doc(
-    "Returns the id of the first shard that this node leads.",
-    "7.2.0",
-    "O(N) in the number of shards",
-);
-pub(crate) static NODES: Doc =
-    doc("Lists the nodes with the slots that they lead.", "3.0.0", "O(N) in the number of shards");
-pub(crate) static SHARDS: Doc =
-    doc("Lists the shards with their slots and nodes.", "7.0.0", "O(N) in the number of shards");
-pub(crate) static SLOTS: Doc =
-    doc("Lists ranges of slots with their nodes.", "3.0.0", "O(N) in the number of shards");
 
 static HELP: &[&str] = &[
     "COUNTKEYSINSLOT <slot>",

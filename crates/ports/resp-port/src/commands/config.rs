@@ -9,7 +9,6 @@ use bytes::Bytes;
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::{Echo, SyntaxError};
 use dialect::protocol::setting_error::SettingError;
-use dialect::spec::{Doc, DocGroup};
 use port_common::number::Number;
 use shard_api::settings::{self, Compatibility, Settings as Shared};
 use streams::ValueLimits;
@@ -22,44 +21,6 @@ use crate::commands::help::write_help;
 use crate::session::HandlerContext;
 use crate::shared::keyspace::Classes;
 use crate::shared::port::PortState;
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Container for commands about settings.",
-    group: DocGroup::Server,
-    since: "2.0.0",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static GET: Doc = Doc {
-    summary: "Returns the settings whose names match a pattern, under the names that Redis gives \
-              them.",
-    group: DocGroup::Server,
-    since: "2.0.0",
-    complexity: "O(N) in the number of settings",
-};
-
-pub(crate) static SET: Doc = Doc {
-    summary: "Changes settings. Those that decide how streams are stored or described apply to \
-              the whole cluster and are permanent; others apply to this node until it restarts.",
-    group: DocGroup::Server,
-    since: "2.0.0",
-    complexity: "O(N) in the number of settings",
-};
-
-pub(crate) static RESETSTAT: Doc = Doc {
-    summary: "Sets the counters of INFO to zero at this node.",
-    group: DocGroup::Server,
-    since: "2.0.0",
-    complexity: "O(N) in the number of commands",
-};
-
-pub(crate) static REWRITE: Doc = Doc {
-    summary: "Returns an error: settings are read from the node's configuration file, which Weir \
-              never writes.",
-    group: DocGroup::Server,
-    since: "2.8.0",
-    complexity: "O(1)",
-};
 
 static HELP: &[&str] = &[
     "GET <pattern> [<pattern> ...]",

@@ -2,62 +2,12 @@
 
 use dialect::protocol::arguments::{Args, integer, is_word};
 use dialect::protocol::error::{Echo, SyntaxError};
-use dialect::spec::{Doc, DocGroup};
 use port_common::access::denials::FAILED_LOGIN;
 use resp::Protocol;
 
 use super::client::{check_text, set_name_to};
 use crate::commands::pubsub;
 use crate::session::{HandlerContext, ReplyMode, Tracking};
-
-pub(crate) static PING: Doc = Doc {
-    summary: "Returns PONG, or the given message.",
-    group: DocGroup::Connection,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static ECHO: Doc = Doc {
-    summary: "Returns the given message.",
-    group: DocGroup::Connection,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static SELECT: Doc = Doc {
-    summary: "Selects database 0, the only one.",
-    group: DocGroup::Connection,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static QUIT: Doc = Doc {
-    summary: "Closes the connection after its replies are sent.",
-    group: DocGroup::Connection,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static RESET: Doc = Doc {
-    summary: "Resets the connection to the state of a new one.",
-    group: DocGroup::Connection,
-    since: "6.2.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static AUTH: Doc = Doc {
-    summary: "Authenticates the connection, as a user or as `default`.",
-    group: DocGroup::Connection,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static HELLO: Doc = Doc {
-    summary: "Selects RESP2 or RESP3; can also authenticate and name the connection.",
-    group: DocGroup::Connection,
-    since: "6.0.0",
-    complexity: "O(1)",
-};
 
 pub(crate) fn ping(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result<(), SyntaxError> {
     match args {

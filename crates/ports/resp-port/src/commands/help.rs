@@ -2,16 +2,8 @@
 
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 
 use crate::session::HandlerContext;
-
-pub(crate) static HELP_DOC: Doc = Doc {
-    summary: "Lists the subcommands.",
-    group: DocGroup::Server,
-    since: "5.0.0",
-    complexity: "O(1)",
-};
 
 /// Writes the reply to HELP. Each subcommand has a line with its syntax and one that explains it.
 pub(crate) fn write_help(context: &mut HandlerContext<'_>, container: &str, lines: &[&str]) {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 use port_common::metrics::resident_bytes;
 use shard_api::NodeStatus;
 use shard_api::{PeerStatus, ShardStatus};
@@ -19,20 +18,6 @@ use crate::shared::census::{Names, Question};
 use crate::shared::options::PortMode;
 use crate::shared::port::PortState;
 use crate::shared::subscriptions::ChannelKind;
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Returns information and statistics about this node.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static TIME: Doc = Doc {
-    summary: "Returns this node's clock: Unix time in seconds, and microseconds of that second.",
-    group: DocGroup::Server,
-    since: "2.6.0",
-    complexity: "O(1)",
-};
 
 type WriteSection = fn(&mut String, &PortState) -> std::fmt::Result;
 

@@ -3,52 +3,9 @@
 
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Container for commands about slow requests.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static DOCTOR: Doc = Doc {
-    summary: "Describes slow requests in plain text.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(N) in the number of events",
-};
-
-pub(crate) static HISTOGRAM: Doc = Doc {
-    summary: "Returns the distribution of execution times, by command.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(N) in the number of commands",
-};
-
-pub(crate) static HISTORY: Doc = Doc {
-    summary: "Returns when an event was slow, and how long it took.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(1)",
-};
-
-pub(crate) static LATEST: Doc = Doc {
-    summary: "Returns the latest and the longest occurrence of each event.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(1)",
-};
-
-pub(crate) static RESET: Doc = Doc {
-    summary: "Deletes the recorded events.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(1)",
-};
 
 static HELP: &[&str] = &[
     "DOCTOR",

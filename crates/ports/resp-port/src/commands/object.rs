@@ -3,68 +3,10 @@
 use bytes::Bytes;
 use dialect::protocol::arguments::{Args, integer, is_word};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 use streams::query::{KeyAttribute, Query};
 
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
-
-pub(crate) static OBJECT: Doc = Doc {
-    summary: "Container for commands about the internals of keys.",
-    group: DocGroup::Generic,
-    since: "2.2.3",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static ENCODING: Doc = Doc {
-    summary: "Returns the encoding of a key, such as `stream`.",
-    group: DocGroup::Generic,
-    since: "2.2.3",
-    complexity: "O(1)",
-};
-
-pub(crate) static FREQ: Doc = Doc {
-    summary: "Returns an error, as Redis does without an LFU policy: keys have no access counters.",
-    group: DocGroup::Generic,
-    since: "4.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static IDLETIME: Doc = Doc {
-    summary: "Returns 0 if the key exists: keys have no access times.",
-    group: DocGroup::Generic,
-    since: "2.2.3",
-    complexity: "O(1)",
-};
-
-pub(crate) static REFCOUNT: Doc = Doc {
-    summary: "Returns 1 if the key exists.",
-    group: DocGroup::Generic,
-    since: "2.2.3",
-    complexity: "O(1)",
-};
-
-pub(crate) static MEMORY: Doc = Doc {
-    summary: "Container for commands about memory.",
-    group: DocGroup::Server,
-    since: "4.0.0",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static USAGE: Doc = Doc {
-    summary: "Estimates the size of a key in bytes. Of a stream it counts entries, groups and \
-              pending entries; most entries may be on disk only.",
-    group: DocGroup::Server,
-    since: "4.0.0",
-    complexity: "O(N) in the number of blocks and groups",
-};
-
-pub(crate) static DOCTOR: Doc = Doc {
-    summary: "Describes the use of memory in plain text.",
-    group: DocGroup::Server,
-    since: "4.0.0",
-    complexity: "O(1)",
-};
 
 static OBJECT_HELP: &[&str] = &[
     "ENCODING <key>",

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use dialect::commands::publish;
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 use streams::scripting::Message;
 
 use crate::commands::help::write_help;
@@ -15,105 +14,6 @@ use crate::session::HandlerContext;
 use crate::shared::census::{self, Question};
 use crate::shared::port::PortState;
 use crate::shared::subscriptions::ChannelKind;
-
-pub(crate) static SUBSCRIBE: Doc = Doc {
-    summary: "Subscribes to channels. Messages arrive from every node.",
-    group: DocGroup::PubSub,
-    since: "2.0.0",
-    complexity: "O(log N) in the number of subscriptions, for each channel",
-};
-
-pub(crate) static PSUBSCRIBE: Doc = Doc {
-    summary: "Subscribes to all channels that match a pattern.",
-    group: DocGroup::PubSub,
-    since: "2.0.0",
-    complexity: "O(log N) in the number of subscriptions, for each pattern",
-};
-
-pub(crate) static SSUBSCRIBE: Doc = Doc {
-    summary: "Subscribes to channels of SPUBLISH, which are separate from those of PUBLISH.",
-    group: DocGroup::PubSub,
-    since: "7.0.0",
-    complexity: "O(log N) in the number of subscriptions, for each channel",
-};
-
-pub(crate) static UNSUBSCRIBE: Doc = Doc {
-    summary: "Ends subscriptions to channels: the given ones, or all.",
-    group: DocGroup::PubSub,
-    since: "2.0.0",
-    complexity: "O(log N) in the number of subscriptions, for each channel",
-};
-
-pub(crate) static PUNSUBSCRIBE: Doc = Doc {
-    summary: "Ends subscriptions to patterns: the given ones, or all.",
-    group: DocGroup::PubSub,
-    since: "2.0.0",
-    complexity: "O(log N) in the number of subscriptions, for each pattern",
-};
-
-pub(crate) static SUNSUBSCRIBE: Doc = Doc {
-    summary: "Ends subscriptions of SSUBSCRIBE: the given ones, or all.",
-    group: DocGroup::PubSub,
-    since: "7.0.0",
-    complexity: "O(log N) in the number of subscriptions, for each channel",
-};
-
-pub(crate) static PUBLISH: Doc = Doc {
-    summary: "Sends a message to the subscribers of a channel at every connected node. Returns \
-              the number of subscribers at this node.",
-    group: DocGroup::PubSub,
-    since: "2.0.0",
-    complexity: "O(N) in the number of subscribers and patterns at each node",
-};
-
-pub(crate) static SPUBLISH: Doc = Doc {
-    summary: "Sends a message to the subscribers of SSUBSCRIBE at every connected node.",
-    group: DocGroup::PubSub,
-    since: "7.0.0",
-    complexity: "O(N) in the number of subscribers at each node",
-};
-
-pub(crate) static PUBSUB: Doc = Doc {
-    summary: "Container for commands about subscriptions: at all nodes, or on the cluster port at this node.",
-    group: DocGroup::PubSub,
-    since: "2.8.0",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static CHANNELS: Doc = Doc {
-    summary: "Lists the channels with subscribers.",
-    group: DocGroup::PubSub,
-    since: "2.8.0",
-    complexity: "O(N) in the number of channels",
-};
-
-pub(crate) static NUMPAT: Doc = Doc {
-    summary: "Returns the number of patterns with subscribers.",
-    group: DocGroup::PubSub,
-    since: "2.8.0",
-    complexity: "O(N) in the number of patterns",
-};
-
-pub(crate) static NUMSUB: Doc = Doc {
-    summary: "Returns the number of subscribers of each channel, without those of patterns.",
-    group: DocGroup::PubSub,
-    since: "2.8.0",
-    complexity: "O(N) in the number of given channels",
-};
-
-pub(crate) static SHARDCHANNELS: Doc = Doc {
-    summary: "Lists the channels of SSUBSCRIBE with subscribers.",
-    group: DocGroup::PubSub,
-    since: "7.0.0",
-    complexity: "O(N) in the number of channels",
-};
-
-pub(crate) static SHARDNUMSUB: Doc = Doc {
-    summary: "Returns the number of SSUBSCRIBE subscribers of each channel.",
-    group: DocGroup::PubSub,
-    since: "7.0.0",
-    complexity: "O(N) in the number of given channels",
-};
 
 static HELP: &[&str] = &[
     "CHANNELS [<pattern>]",

@@ -6,7 +6,6 @@ use dialect::commands::string_options::expiry_of;
 use dialect::protocol::arguments::{Args, integer, is_word};
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::lock_script::{LockAction, LockScript};
-use dialect::spec::{Doc, DocGroup};
 use streams::command::Command;
 use streams::scripting::{Edition, Effect, KeyScope, Script};
 use streams::string::{Condition, Expiry, Extension, SetReply, StringCommand};
@@ -15,62 +14,6 @@ use super::help::write_help;
 use crate::session::HandlerContext;
 use crate::shared::port::PortState;
 use crate::shared::scripts::{Runnable, SentBy};
-
-pub(crate) static EVAL: Doc = Doc {
-    summary: "Runs a Lua script as one atomic command.",
-    group: DocGroup::Scripting,
-    since: "2.6.0",
-    complexity: "Depends on the script",
-};
-
-pub(crate) static EVALSHA: Doc = Doc {
-    summary: "Runs a script that this node knows, by its SHA-1 hash.",
-    group: DocGroup::Scripting,
-    since: "2.6.0",
-    complexity: "Depends on the script",
-};
-
-pub(crate) static EVAL_RO: Doc = Doc {
-    summary: "Runs a Lua script that may only read.",
-    group: DocGroup::Scripting,
-    since: "7.0.0",
-    complexity: "Depends on the script",
-};
-
-pub(crate) static EVALSHA_RO: Doc = Doc {
-    summary: "Runs a script that may only read, by its SHA-1 hash.",
-    group: DocGroup::Scripting,
-    since: "7.0.0",
-    complexity: "Depends on the script",
-};
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "The scripts that this node knows.",
-    group: DocGroup::Scripting,
-    since: "2.6.0",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static EXISTS: Doc = Doc {
-    summary: "Returns for each hash whether this node knows its script.",
-    group: DocGroup::Scripting,
-    since: "2.6.0",
-    complexity: "O(1) for each hash",
-};
-
-pub(crate) static FLUSH: Doc = Doc {
-    summary: "Forgets the scripts that were loaded at this node.",
-    group: DocGroup::Scripting,
-    since: "2.6.0",
-    complexity: "O(N) in the number of scripts",
-};
-
-pub(crate) static LOAD: Doc = Doc {
-    summary: "Loads a script at this node, and returns its hash.",
-    group: DocGroup::Scripting,
-    since: "2.6.0",
-    complexity: "O(N) in the length of the script",
-};
 
 pub(crate) fn eval(port: &PortState, args: Args<'_>) -> Result<Command, SyntaxError> {
     let (keys, values) = split(args)?;

@@ -19,7 +19,6 @@ use std::sync::atomic::Ordering;
 use base::majority_of;
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::{Echo, SyntaxError};
-use dialect::spec::{Doc, DocGroup};
 use resp::Writer;
 use shard_api::{NodeStatus, PeerStatus};
 
@@ -29,18 +28,6 @@ use crate::address::host_and_port;
 use crate::session::HandlerContext;
 use crate::shared::options::PortMode;
 use crate::shared::sentinel::{self, is_usable, names};
-
-const fn doc(summary: &'static str, since: &'static str) -> Doc {
-    Doc { summary, group: DocGroup::Sentinel, since, complexity: "O(N) in the number of shards" }
-}
-
-pub(crate) static DOC: Doc = doc("Container for the questions of Sentinel's clients.", "2.8.4");
-pub(crate) static ADDRESS: Doc = doc("Returns the address of a node that can serve.", "2.8.4");
-pub(crate) static MASTER: Doc = doc("Describes a node that can serve as the master.", "2.8.4");
-pub(crate) static MASTERS: Doc = doc("Describes the master once for each of its names.", "2.8.4");
-pub(crate) static REPLICAS: Doc = doc("Lists all nodes but the master as replicas.", "5.0.0");
-pub(crate) static SENTINELS: Doc = doc("Lists the other nodes as sentinels.", "2.8.4");
-pub(crate) static SLAVES: Doc = doc("The earlier name of SENTINEL REPLICAS.", "2.8.0");
 
 static HELP: &[&str] = &[
     "GET-MASTER-ADDR-BY-NAME <name>",

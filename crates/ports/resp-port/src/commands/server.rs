@@ -5,104 +5,11 @@ use std::time::Duration;
 
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 
 use super::info::{Replica, replicas};
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
 use crate::shared::pause::PauseMode;
-
-pub(crate) static ROLE: Doc = Doc {
-    summary: "Reports this node as a master and the other connected nodes as its replicas.",
-    group: DocGroup::Server,
-    since: "2.8.12",
-    complexity: "O(N) in the number of nodes",
-};
-
-pub(crate) static SAVE: Doc = Doc {
-    summary: "Returns OK: every acknowledged write is on disk already.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static BGSAVE: Doc = Doc {
-    summary: "Reports that every acknowledged write is on disk already.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static LASTSAVE: Doc = Doc {
-    summary: "Returns the current time: every acknowledged write is on disk already.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static MONITOR: Doc = Doc {
-    summary: "Streams every request to this node, without passwords.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(N) in the number of monitoring clients, for each request",
-};
-
-pub(crate) static SHUTDOWN: Doc = Doc {
-    summary: "Stops this node as SIGTERM does. Other nodes take over its leaderships first.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(N) in the number of shards",
-};
-
-pub(crate) static FUNCTION: Doc = Doc {
-    summary: "Container for commands about functions. Weir has none.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static FUNCTION_FLUSH: Doc = Doc {
-    summary: "Returns OK: there are no functions to delete.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static FUNCTION_LIST: Doc = Doc {
-    summary: "Returns an empty list.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static MODULE: Doc = Doc {
-    summary: "Container for commands about modules. Weir has none.",
-    group: DocGroup::Server,
-    since: "4.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static MODULE_LIST: Doc = Doc {
-    summary: "Returns an empty list.",
-    group: DocGroup::Server,
-    since: "4.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static DEBUG: Doc = Doc {
-    summary: "Container for commands that tests of client libraries use. Release builds refuse \
-              them.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
-
-pub(crate) static DEBUG_SLEEP: Doc = Doc {
-    summary: "Holds back all requests to this node for a while. Debug builds only.",
-    group: DocGroup::Server,
-    since: "1.0.0",
-    complexity: "O(1)",
-};
 
 static FUNCTION_HELP: &[&str] = &[
     "FLUSH [ASYNC|SYNC]",

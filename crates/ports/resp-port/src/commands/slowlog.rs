@@ -2,41 +2,12 @@
 
 use dialect::protocol::arguments::{Args, integer};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup};
 
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
 
 /// Redis's default for the number of entries.
 const COUNT_DEFAULT: usize = 10;
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Container for commands about the slow log.",
-    group: DocGroup::Server,
-    since: "2.2.12",
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static GET: Doc = Doc {
-    summary: "Returns the newest entries of the slow log.",
-    group: DocGroup::Server,
-    since: "2.2.12",
-    complexity: "O(N) in the number of returned entries",
-};
-
-pub(crate) static LEN: Doc = Doc {
-    summary: "Returns the number of entries in the slow log.",
-    group: DocGroup::Server,
-    since: "2.2.12",
-    complexity: "O(1)",
-};
-
-pub(crate) static RESET: Doc = Doc {
-    summary: "Deletes all entries of the slow log.",
-    group: DocGroup::Server,
-    since: "2.2.12",
-    complexity: "O(N) in the number of entries",
-};
 
 static HELP: &[&str] = &[
     "GET [<count>]",

@@ -5,22 +5,6 @@ use dialect::commands::xread::{Block, block};
 use dialect::protocol::arguments::{Args, integer};
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::reply::ReplyForm;
-use dialect::spec::{Doc, DocGroup};
-
-pub(crate) static WAIT: Doc = Doc {
-    summary: "Waits until a number of followers have synced the writes of this connection, and \
-              returns how many have.",
-    group: DocGroup::Connection,
-    since: "3.0.0",
-    complexity: "O(N) in the number of shards written to",
-};
-
-pub(crate) static WAITAOF: Doc = Doc {
-    summary: "Waits as WAIT does, and also reports the leader's own disk.",
-    group: DocGroup::Connection,
-    since: "7.2.0",
-    complexity: "O(N) in the number of shards written to",
-};
 
 /// The arguments of WAIT or WAITAOF.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

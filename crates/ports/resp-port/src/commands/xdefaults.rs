@@ -4,44 +4,12 @@ use bytes::Bytes;
 use dialect::commands::xcfgset::limit;
 use dialect::protocol::arguments::{Args, is_word};
 use dialect::protocol::error::SyntaxError;
-use dialect::spec::{Doc, DocGroup, ONLY_WEIR};
 use shard_api::defaults::DefaultsChange;
 use streams::defaults::PrefixDefaults;
 
 use crate::commands::help::write_help;
 use crate::dispatch::defaults::DefaultsRequest;
 use crate::session::HandlerContext;
-
-pub(crate) static DOC: Doc = Doc {
-    summary: "Container for commands about the defaults of streams, by key prefix.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "Depends on the subcommand",
-};
-
-pub(crate) static SET: Doc = Doc {
-    summary: "Replaces the defaults of a prefix, for present and future streams. KEEP-MS, \
-              KEEP-BYTES and KEEP-LEN are the retention of those that have none of their own. \
-              IDLE-MS deletes a stream after so long without an append. The longest prefix of a \
-              key counts, so one without options exempts its keys.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(N) in the number of prefixes; the streams follow in the background",
-};
-
-pub(crate) static DEL: Doc = Doc {
-    summary: "Deletes the defaults of a prefix, and returns 1 if it had any.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(N) in the number of prefixes",
-};
-
-pub(crate) static LIST: Doc = Doc {
-    summary: "Returns the defaults of each prefix, as the arguments of XDEFAULTS SET.",
-    group: DocGroup::Stream,
-    since: ONLY_WEIR,
-    complexity: "O(N) in the number of prefixes",
-};
 
 static HELP: &[&str] = &[
     "DEL <prefix>",

@@ -11,55 +11,6 @@ use super::{Handler, Row, all, by_path, find};
 use crate::commands::help::write_help;
 use crate::session::HandlerContext;
 
-pub(crate) static DOC: Doc = Doc {
-    summary: "Describes all commands.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(N) in the number of commands",
-};
-
-pub(crate) static COUNT: Doc = Doc {
-    summary: "Returns the number of commands.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(1)",
-};
-
-pub(crate) static DOCS: Doc = Doc {
-    summary: "Returns documentation about commands.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(N) in the number of commands",
-};
-
-pub(crate) static GETKEYS: Doc = Doc {
-    summary: "Returns the keys of a request.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(N) in the number of arguments",
-};
-
-pub(crate) static GETKEYSANDFLAGS: Doc = Doc {
-    summary: "Returns the keys of a request, and how the command uses them.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(N) in the number of arguments",
-};
-
-pub(crate) static INFO: Doc = Doc {
-    summary: "Returns the arity, flags and key positions of commands.",
-    group: DocGroup::Server,
-    since: "2.8.13",
-    complexity: "O(N) in the number of commands",
-};
-
-pub(crate) static LIST: Doc = Doc {
-    summary: "Lists the names of commands.",
-    group: DocGroup::Server,
-    since: "7.0.0",
-    complexity: "O(N) in the number of commands",
-};
-
 static HELP: &[&str] = &[
     "(no subcommand)",
     "    Describe all commands.",
@@ -268,7 +219,7 @@ fn explain(out: &mut Writer<'_>, row: &Row) {
     out.bulk(row.spec.path());
     let subcommands = row.subcommands();
     out.map(if subcommands.is_empty() { 4 } else { 5 });
-    let Doc { summary, group, since, complexity } = row.spec.doc;
+    let Doc { summary, group, since, complexity, .. } = row.spec.doc;
     for (name, value) in [
         ("summary", *summary),
         ("since", since),

@@ -20,6 +20,7 @@ use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
 use shard_api::{Outcome, Shards};
 use streams::command::{self, DeliveryCommand, Step};
 
+use super::Handler::{Configure, Transaction};
 use super::*;
 use crate::dispatch::PendingAnswer;
 use crate::session::ClientState;
