@@ -48,6 +48,8 @@ const COMMANDS: &[&str] = &[
     "tests/crates/sim/src/clients",
 ];
 
+const PORT_SHARDS: &str = "crates/ports/port-common/src/shards.rs";
+
 const CLOCKS: &[&str] = &["SystemTime", "Instant"];
 
 /// What breaks a fence in a file, in words.
@@ -144,6 +146,20 @@ impl<'ast> Visit<'ast> for Found<'_> {
             self.report(idents[0].span(), "time is handed in: use base::Clock");
         }
         visit::visit_path(self, path);
+    }
+
+    /// The writes of a port that went round `PortShards` would not be counted.
+    fn visit_type_trait_object(&mut self, object: &'ast syn::TypeTraitObject) {
+        if self.path.starts_with("crates/ports/") && self.path != PORT_SHARDS {
+            for bound in &object.bounds {
+                if let syn::TypeParamBound::Trait(it) = bound
+                    && let Some(last) = it.path.segments.last().filter(|it| it.ident == "Shards")
+                {
+                    self.report(last.ident.span(), "a port uses PortShards");
+                }
+            }
+        }
+        visit::visit_type_trait_object(self, object);
     }
 
     fn visit_lit_str(&mut self, literal: &'ast syn::LitStr) {

@@ -138,6 +138,7 @@ fn a_word_outside_its_fence_is_found() {
     word("crates/ports/web-port/src/lib.rs", "use openraft::Raft;");
     word("crates/ports/web-port/src/lib.rs", "const NAME: &str = \"XADD\";");
     word("crates/node/server/src/node.rs", "use tonic::Status;");
+    word("crates/ports/web-port/src/lib.rs", "fn f(shards: &dyn shard_api::Shards) {}");
     word("crates/core/streams/src/state.rs", "fn f() { std::time::SystemTime::now(); }");
     word(
         "crates/cluster/shards/src/group/shard.rs",

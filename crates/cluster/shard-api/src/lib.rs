@@ -12,6 +12,7 @@ pub mod defaults;
 pub mod format;
 mod management;
 mod member;
+mod members;
 mod node_error;
 mod pipeline;
 pub mod problem;
@@ -36,13 +37,14 @@ pub use bus::{
 pub use client_memory::ClientMemory;
 pub use management::Management;
 pub use member::Member;
+pub use members::Members;
 pub use node_error::NodeError;
 pub use pipeline::{Pipeline, Turn};
 pub use reach::Unreached;
 pub use reply_room::{NO_REPLY_MEMORY, ReplyBounds, ReplyKind, ReplyRoom, ReplySender};
 pub use scrub::{ScrubCursor, Scrubbed};
 pub use send_state::SendState;
-pub use shards::{Barrier, ClusterView, ReplicaCount, Shards};
+pub use shards::{ClusterView, ReplicaCount, Shards};
 pub use status::{
     ArchiveStatus, DiskSpace, DiskUsage, NodeStatus, PeerStatus, ShardPlacement, ShardStatus,
     SplitStatus, reaches_majority,

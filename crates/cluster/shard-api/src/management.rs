@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use base::{ClusterId, Format, NodeId, ShardId, SlotId};
+use base::{ClusterId, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use streams::Activity;
 use streams::lost::LostEntries;
 use topology::lineage::{Lineage, Successor};
-use topology::{MemberChange, Meta, TokenKey, UserChanges};
+use topology::{Meta, TokenKey, UserChanges};
 
 use crate::answer::{AdminError, ProposeError};
 use crate::backup::{BackupError, ShardBackup};
 use crate::member::Member;
+use crate::members::Members;
 use crate::reach::Unreached;
 use crate::scrub::{ScrubCursor, Scrubbed};
 use crate::shards::Shards;
@@ -22,35 +23,13 @@ use crate::unavailable::Unavailable;
 use crate::users::KnownUsers;
 
 /// A node with replicas, as its operators see it.
-pub trait Management: Shards {
-    /// Switches the cluster to the newest format that this program knows, once every member has
-    /// reported that it knows it too. From then on, no node can go back to an earlier version.
-    /// Returns the format in use.
-    ///
-    /// # Errors
-    /// One line that says why not.
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
-
+pub trait Management: Shards + Members {
     /// Checks that a new node, at the addresses in `member`, and the existing members can reach each
     /// other.
     ///
     /// # Errors
     /// The address that fails, and whether the node runs.
     fn check_newcomer(&self, id: NodeId, member: Member) -> BoxFuture<'_, Result<(), Unreached>>;
-
-    /// Records a change of the nodes in the meta group. The shards follow in the background: see
-    /// [`crate::NodeStatus::placements`].
-    ///
-    /// # Errors
-    /// One line that says why not.
-    fn change_members(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
-
-    /// Replaces a lost node by a new one in every shard, and returns the new node's id. Returns
-    /// once the meta group has recorded the replacement; the shards follow in the background.
-    ///
-    /// # Errors
-    /// One line that says why not.
-    fn replace(&self, lost: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>>;
 
     /// Records in the meta group that a shard's slots from `cut` on go to a new shard, and returns the
     /// new shard's id. The split runs in the background: see [`crate::NodeStatus::split`]. A repeated

@@ -27,8 +27,6 @@ use crate::stop_delay::StopDelays;
 use crate::subscription::{Subscription, Wait};
 
 /// What this node knows about the cluster. Every method answers at once, without asking a peer.
-///
-/// No method has a default, so the compiler names each one that a wrapper does not pass on.
 pub trait ClusterView: Send + Sync + 'static {
     /// The shard that owns a key's slot.
     fn shard_of(&self, key: &[u8]) -> ShardId;
@@ -75,7 +73,7 @@ pub trait ClusterView: Send + Sync + 'static {
 }
 
 /// Sends requests to any shard of the cluster. Requests for a shard that another node leads are
-/// forwarded. As in [`ClusterView`], no method has a default.
+/// forwarded.
 pub trait Shards: ClusterView {
     /// Proposes a command. The reply comes after commit, once the command is applied here or on the
     /// leader. Commands to one shard are applied in the order of the calls, unless one is
@@ -145,26 +143,3 @@ pub trait Shards: ClusterView {
 
 /// A pending number of replicas.
 pub type ReplicaCount = Pin<Box<dyn Future<Output = usize> + Send>>;
-
-/// Whether a read of several queries has yet to pass its barrier.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Barrier {
-    Needed,
-    Passed,
-}
-
-impl Barrier {
-    /// Runs the read's next query.
-    pub fn read(
-        self,
-        shards: &dyn Shards,
-        shard: ShardId,
-        query: Query,
-        kind: ReplyKind,
-    ) -> Pending {
-        match self {
-            Self::Needed => shards.read_reserving(shard, query, kind),
-            Self::Passed => shards.continue_read(shard, query, kind),
-        }
-    }
-}

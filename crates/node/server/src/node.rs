@@ -5,7 +5,6 @@ mod client_ports;
 mod enrolment;
 mod listeners;
 mod options;
-mod outside;
 mod predecessor;
 mod rotation;
 mod signals;

@@ -95,7 +95,7 @@ async fn responses_to(
     appends: Proposed,
     deadline: Option<Deadline>,
 ) -> Vec<Result<v1::AppendResponse, CallFailure>> {
-    let status = LazyStatus::of(&*service.backend.shards);
+    let status = LazyStatus::of(&service.backend.shards);
     let mut outcomes = Vec::with_capacity(appends.commands.len());
     for (shard, pending) in appends.commands {
         outcomes.push((shard, reply_before(pending, deadline).await));
@@ -143,7 +143,7 @@ async fn read(
         }
         let Some(permit) = permit(&unanswered_bytes, &message, &batches).await else { return };
         let admitted = message.appends.into_iter().map(|append| service.admit(append));
-        let appends = propose(&*service.backend.shards, &pipeline, admitted);
+        let appends = propose(&service.backend.shards, &pipeline, admitted);
         // Only the client ends its call. Messages that arrive at or after the deadline get the
         // node's own request timeout.
         let deadline = deadline.filter(|deadline| !deadline.is_near());

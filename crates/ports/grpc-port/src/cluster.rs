@@ -8,9 +8,11 @@ use futures::{Stream, StreamExt, TryFutureExt};
 use port_common::access::{Access, audit};
 use port_common::backend::Backend;
 use port_common::failure::{CallFailure, Code};
-use port_common::members::{Members, ReplaceError, ReplaceStatus, check_reachable};
+use port_common::members::{self, ReplaceError, ReplaceStatus, check_reachable};
 use port_common::permit::Permit;
-use shard_api::{MemberChange, PeerStatus, ShardPlacement, ShardStatus, Shards};
+use port_common::shards::PortShards;
+use shard_api::Members;
+use shard_api::{MemberChange, PeerStatus, ShardPlacement, ShardStatus};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use weir_proto::v1;
@@ -33,7 +35,7 @@ type Answer<T> = Result<Response<T>, Status>;
 
 impl ClusterService {
     pub(super) fn new(
-        shards: Arc<dyn Shards>,
+        shards: Arc<PortShards>,
         members: Arc<dyn Members>,
         options: &Options,
         stopping: CancellationToken,
@@ -58,7 +60,7 @@ impl ClusterService {
     ) -> Answer<v1::NodeChange> {
         let work = async {
             newcomers::check(self.node.as_deref(), node, new).await?;
-            self.members.change(change).await.map_err(CallFailure::from)
+            members::change(&*self.members, change).await.map_err(CallFailure::from)
         };
         permit.audited(&format!("node {verb} {node} at {}", new.peer), work).await?;
         Ok(Response::new(v1::NodeChange {}))
@@ -158,7 +160,7 @@ impl Cluster for ClusterService {
         let user = request.get_ref();
         let rules = audit::words(&user.rules, |_, rule| acl::is_secret(rule));
         let action = format!("user set {} {rules}", user.name);
-        let work = users::set(&self.access, &*self.backend.shards, user);
+        let work = users::set(&self.access, &self.backend.shards, user);
         answer(Permit::of(&request).audited(&action, work).await)
     }
 
@@ -172,7 +174,7 @@ impl Cluster for ClusterService {
     ) -> Answer<v1::DeleteUserResponse> {
         let name = &request.get_ref().name;
         let action = format!("user delete {name}");
-        let work = users::delete(&self.access, &*self.backend.shards, name);
+        let work = users::delete(&self.access, &self.backend.shards, name);
         let outcome =
             |it: &v1::DeleteUserResponse| if it.deleted { audit::OK } else { "no such user" };
         answer(Permit::of(&request).audited_as(&action, work, outcome).await)
@@ -360,7 +362,7 @@ impl Cluster for ClusterService {
         }
         permit.audit(&action, audit::STARTED);
         let stopping = self.backend.stopping.clone();
-        let steps = self.members.replace(NodeId(request.old_node_id), id, new);
+        let steps = members::replace(self.members.clone(), NodeId(request.old_node_id), id, new);
         let steps = steps.inspect(move |step| match step {
             Ok(step) if step.shards_done < step.shards_count => {}
             Ok(_) => permit.audit(&action, audit::OK),

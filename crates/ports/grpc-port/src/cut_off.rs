@@ -18,7 +18,7 @@ use http_body_util::{BodyStream, StreamBody};
 use hyper::HeaderMap;
 use hyper::body::Frame;
 use port_common::failure::{CallFailure, Code};
-use shard_api::Shards;
+use port_common::shards::PortShards;
 use shard_api::health::Shedding;
 use tokio::sync::watch;
 use tonic::Status;
@@ -45,7 +45,7 @@ impl CutOff {
 
     /// Checks periodically whether the node has lost contact with the majority or is fenced. Never
     /// returns.
-    pub(super) async fn watch(&self, shards: Arc<dyn Shards>) -> Infallible {
+    pub(super) async fn watch(&self, shards: Arc<PortShards>) -> Infallible {
         let mut has_served = false;
         loop {
             tokio::time::sleep(MAJORITY_INTERVAL).await;

@@ -10,13 +10,10 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use ::fuzz::{Random, Target};
-use base::NodeId;
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use futures::stream::{self, BoxStream, StreamExt};
+use futures::StreamExt;
 use port_common::failure::LazyStatus;
 use prost::Message;
-use shard_api::Member;
 use tonic::{Request, Status};
 use tonic_types::StatusExt;
 use weir_proto::v1::append_request::Id;
@@ -33,31 +30,6 @@ const ENTRY_BYTES_MAX: usize = 64;
 const MESSAGE_BYTES_MAX: usize = 512;
 /// How many pages of a range are read.
 const PAGES_MAX: usize = 20;
-
-/// Refuses every change of members.
-struct NoMembers;
-
-impl Members for NoMembers {
-    fn replace(
-        &self,
-        old: NodeId,
-        _: NodeId,
-        _: Member,
-    ) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>> {
-        stream::once(async move { Err(ReplaceError::NotAMember(old)) }).boxed()
-    }
-
-    fn change(
-        &self,
-        _: shard_api::MemberChange,
-    ) -> BoxFuture<'_, Result<(), shard_api::AdminError>> {
-        Box::pin(std::future::ready(Err(shard_api::AdminError::refused("the members are fixed"))))
-    }
-
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<base::Format, shard_api::AdminError>> {
-        Box::pin(std::future::ready(Err(shard_api::AdminError::refused("no members"))))
-    }
-}
 
 struct Checker {
     streams: StreamsService,
@@ -100,7 +72,8 @@ impl Checker {
     fn new() -> Self {
         let shards = fake_shards::sample::shard();
         shards.update_status(|status| status.format = base::Format::NEWEST);
-        let shards: Arc<dyn Shards> = shards;
+        let members = shards.clone();
+        let shards = PortShards::new(shards, Default::default());
         let options = Options {
             entry_bytes_max: ENTRY_BYTES_MAX,
             connections_max: 10,
@@ -112,7 +85,7 @@ impl Checker {
         Self {
             streams: StreamsService::new(Arc::clone(&shards), &options, stopping.clone()),
             groups: GroupsService::new(Arc::clone(&shards), stopping.clone()),
-            cluster: ClusterService::new(shards, Arc::new(NoMembers), &options, stopping),
+            cluster: ClusterService::new(shards, members, &options, stopping),
         }
     }
 
@@ -166,7 +139,7 @@ impl Checker {
         let counted: usize = many.appends.iter().map(convert::append_bytes).sum();
         assert!(counted >= many.appends.len() * limits::APPEND_ROOM_BYTES);
         let succeeded = many.appends.into_iter().map(|append| {
-            let status = LazyStatus::of(&*self.streams.backend.shards);
+            let status = LazyStatus::of(&self.streams.backend.shards);
             let response = self.streams.admit(append).and_then(|(shard, command)| {
                 let pending = self.streams.backend.shards.write(shard, command);
                 self.streams.append_response(shard, ready(pending), &status)

@@ -18,7 +18,7 @@ use port_common::backend::Backend;
 use port_common::dead_letters::DeadLetterCounts;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
-use shard_api::Shards;
+use port_common::shards::PortShards;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
@@ -55,7 +55,7 @@ pub struct GroupsService {
 
 impl GroupsService {
     /// Creates the service on `shards`. When `stopping` is cancelled, calls that wait for entries end.
-    pub fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
+    pub fn new(shards: Arc<PortShards>, stopping: CancellationToken) -> Self {
         Self {
             backend: Backend::new(shards, stopping),
             message_bytes_default: CLIENT_MESSAGE_BYTES,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::Stream;
 use port_common::failure::{CallFailure, Code};
-use shard_api::Shards;
+use port_common::shards::PortShards;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -23,7 +23,7 @@ const SERVICES: [&str; 4] = ["", "weir.v1.Streams", "weir.v1.Groups", "weir.v1.C
 const REQUEST_BYTES_MAX: usize = 1024;
 
 pub(super) fn service(
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     stopping: CancellationToken,
 ) -> HealthServer<impl Health> {
     HealthServer::new(Readiness { shards, stopping }).max_decoding_message_size(REQUEST_BYTES_MAX)
@@ -31,7 +31,7 @@ pub(super) fn service(
 
 #[derive(Clone)]
 struct Readiness {
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     stopping: CancellationToken,
 }
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use base::ShardId;
 use port_common::failure::CallFailure;
-use shard_api::{Pending, Pipeline, Shards};
+use port_common::shards::PortShards;
+use shard_api::{Pending, Pipeline};
 use streams::command::{Add, AddOptions, Appends, Command};
 
 /// The proposed appends of one message.
@@ -47,7 +48,7 @@ impl Draft {
 
 /// Proposes the appends that were admitted, joined as far as the cluster's format allows.
 pub(super) fn propose(
-    shards: &dyn Shards,
+    shards: &PortShards,
     pipeline: &Pipeline,
     admitted: impl Iterator<Item = Result<(ShardId, Command), CallFailure>>,
 ) -> Proposed {
@@ -99,8 +100,10 @@ mod tests {
 
     #[tokio::test]
     async fn appends_are_joined_for_each_shard_and_never_pass_one_that_stays_alone() {
-        let shards = FakeShards::new(2, Arc::new(ManualClock::at(1)))
-            .with_placement(|key| ShardId((key[0] - b'a').into()));
+        let shards = Arc::new(
+            FakeShards::new(2, Arc::new(ManualClock::at(1)))
+                .with_placement(|key| ShardId((key[0] - b'a').into())),
+        );
         shards.update_status(|status| status.format = Format::NEWEST);
         let append = |key: &'static str, id| {
             let producer = (id == AddId::Auto).then(|| Producer::new("p".into(), "1".into()));
@@ -113,7 +116,8 @@ mod tests {
         let appends =
             [("a", auto), ("b", auto), ("a", auto), ("a", exact), ("b", auto), ("a", auto)];
         let admitted = appends.into_iter().map(|(key, id)| append(key, id));
-        let places = propose(&shards, &Pipeline::default(), admitted).places;
+        let handle = PortShards::new(shards.clone(), Default::default());
+        let places = propose(&handle, &Pipeline::default(), admitted).places;
         let places = Vec::from_iter(places.iter().flatten().map(|it| (it.command, it.append)));
         assert_eq!(places, [(0, 0), (1, 0), (0, 1), (2, 0), (1, 1), (3, 0)]);
     }

@@ -49,7 +49,8 @@ mod tests;
 use std::sync::Arc;
 
 use axum::middleware::{from_fn, from_fn_with_state};
-use shard_api::Shards;
+use port_common::shards::PortShards;
+use shard_api::Members;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -62,7 +63,6 @@ pub use groups::GroupsService;
 pub use lobby::NOT_ENROLLED;
 pub use lobby::serve_lobby;
 pub use options::Options;
-pub use port_common::members::{Members, NodeMembers, ReplaceError, ReplaceStatus};
 pub use streams::StreamsService;
 
 /// Why gRPC could not be served.
@@ -82,7 +82,7 @@ pub enum Error {
 pub async fn serve(
     listener: TcpListener,
     threads: Vec<Handle>,
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     members: Arc<dyn Members>,
     options: Options,
     stopping: CancellationToken,
@@ -103,7 +103,7 @@ pub async fn serve(
 }
 
 fn routes(
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     members: Arc<dyn Members>,
     options: &Options,
     stopping: CancellationToken,

@@ -140,7 +140,7 @@ pub(super) async fn record_in_meta_group(
     if !backend.shards.format().has(Feature::BackupRecords) {
         return Ok(());
     }
-    let failure = |error| ChangeError::Propose(error).failure(&*backend.shards);
+    let failure = |error| ChangeError::Propose(error).failure(&backend.shards);
     backend.shards.configure(values).await.map(drop).map_err(failure)
 }
 
@@ -176,7 +176,7 @@ impl ClusterData {
     }
 
     async fn restore(self, backend: &Backend, access: &Access) -> Result<(), CallFailure> {
-        let failure = |error: ChangeError| error.failure(&*backend.shards);
+        let failure = |error: ChangeError| error.failure(&backend.shards);
         let mut has_changed = !self.settings.is_empty();
         if has_changed {
             let configured = backend.shards.configure(self.settings).await;

@@ -9,7 +9,8 @@ use port_common::failure::{
     CallFailure, Code, Effect, LazyStatus, propose_failure, refusal_failure,
 };
 use port_common::rights::Step;
-use shard_api::{Outcome, Shards};
+use port_common::shards::PortShards;
+use shard_api::Outcome;
 use streams::command::Command;
 use streams::query::Query;
 use streams::reply::{GroupInfo, Reply};
@@ -35,7 +36,7 @@ pub struct StreamsService {
 impl StreamsService {
     /// Creates the service on `shards`. When `stopping` is cancelled, it begins no more reads and
     /// `AppendMany` reads no more messages.
-    pub fn new(shards: Arc<dyn Shards>, options: &Options, stopping: CancellationToken) -> Self {
+    pub fn new(shards: Arc<PortShards>, options: &Options, stopping: CancellationToken) -> Self {
         Self { backend: Backend::new(shards, stopping), entry_bytes_max: options.entry_bytes_max }
     }
 
@@ -123,7 +124,7 @@ impl Streams for StreamsService {
         let deadline = Deadline::of(&request);
         let (shard, command) = self.of(&request).admit(request.into_inner())?;
         let outcome = reply_before(self.backend.shards.write(shard, command), deadline).await;
-        let status = LazyStatus::of(&*self.backend.shards);
+        let status = LazyStatus::of(&self.backend.shards);
         let response = self.append_response(shard, outcome, &status);
         Ok(Response::new(response.map_err(|failure| failure.at_deadline(deadline))?))
     }

@@ -19,6 +19,7 @@ mod stop;
 use std::sync::Arc;
 use std::time::Duration;
 
+use port_common::shards::PortShards;
 use streams::policy::Policy;
 use streams::reply::{Entry, GroupInfo, GroupStatus, Page, Reply};
 use tokio::net::TcpListener;
@@ -31,8 +32,7 @@ use weir_proto::v1;
 use weir_proto::v1::cluster_client::ClusterClient;
 use weir_proto::v1::streams_client::StreamsClient;
 
-use super::{Error, NodeMembers, Options, serve};
-use cluster_rig::FakeRoster;
+use super::{Error, Options, serve};
 use fake_shards::FakeShards;
 
 /// A test that waits longer for one step has hung.
@@ -41,7 +41,8 @@ const STEP_MAX: Duration = Duration::from_secs(300);
 /// A gRPC server on a free loopback port.
 struct TestServer {
     shards: Arc<FakeShards>,
-    roster: Arc<FakeRoster>,
+    /// How the port reaches those shards.
+    handle: Arc<PortShards>,
     address: String,
     stopping: CancellationToken,
     served: JoinHandle<Result<(), Error>>,
@@ -70,14 +71,13 @@ impl TestServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let fake = cluster_rig::shards();
-        let roster =
-            Arc::new(FakeRoster { shards: fake.clone(), replacements: Default::default() });
         let stopping = CancellationToken::new();
-        let members = Arc::new(NodeMembers(roster.clone()));
-        let shards: Arc<dyn shard_api::Shards> = fake.clone();
+        let members = fake.clone();
+        let handle = PortShards::new(fake.clone(), Default::default());
+        let shards = handle.clone();
         let served =
             tokio::spawn(serve(listener, threads, shards, members, options, stopping.clone()));
-        Self { shards: fake, roster, address, stopping, served }
+        Self { shards: fake, handle, address, stopping, served }
     }
 
     async fn channel(&self) -> Channel {

@@ -17,7 +17,7 @@ pub(super) async fn issue(
     let v1::IssueTokenRequest { stream, prefix, read, append, subject, ttl_ms } =
         request.into_inner();
     let wanted = TokenRequest { stream, prefix, read, append, subject, ttl_ms };
-    let issued = issuing::issue(&caller, &*backend.shards, wanted).await?;
+    let issued = issuing::issue(&caller, &backend.shards, wanted).await?;
     Ok(v1::IssueTokenResponse { token: issued.token, expires_ms: issued.expires_ms })
 }
 
@@ -27,7 +27,7 @@ pub(super) async fn revoke(
 ) -> Result<v1::RevokeTokensResponse, CallFailure> {
     let caller = caller_of(&request);
     let revoked = async {
-        caller.access.revoke_tokens().await.map_err(|error| error.failure(&*backend.shards))
+        caller.access.revoke_tokens().await.map_err(|error| error.failure(&backend.shards))
     };
     backend.permit.audited("token revoke-all", revoked).await?;
     Ok(v1::RevokeTokensResponse {})

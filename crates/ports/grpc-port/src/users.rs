@@ -2,12 +2,12 @@
 
 use port_common::access::Access;
 use port_common::failure::CallFailure;
-use shard_api::Shards;
+use port_common::shards::PortShards;
 use weir_proto::v1;
 
 pub(super) async fn set(
     access: &Access,
-    shards: &dyn Shards,
+    shards: &PortShards,
     request: &v1::SetUserRequest,
 ) -> Result<v1::SetUserResponse, CallFailure> {
     if request.name.is_empty() {
@@ -21,7 +21,7 @@ pub(super) async fn set(
 
 pub(super) async fn delete(
     access: &Access,
-    shards: &dyn Shards,
+    shards: &PortShards,
     name: &str,
 ) -> Result<v1::DeleteUserResponse, CallFailure> {
     let count = access

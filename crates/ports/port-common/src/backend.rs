@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::ShardId;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use shard_api::{Barrier, Outcome, ReplyKind, ReplyRoom, Shards, Subscription, Wait, Wake};
+use shard_api::{Outcome, ReplyKind, ReplyRoom, Subscription, Wait, Wake};
 use streams::command::Command;
 use streams::error::Refusal;
 use streams::query::Query;
@@ -19,6 +19,7 @@ use super::failure::{CallFailure, Effect, LazyStatus, propose_failure, refusal_f
 use super::limits::RECHECK_INTERVAL;
 use super::permit::Permit;
 use super::rights::Step;
+use crate::shards::{Barrier, PortShards};
 
 /// The result of a query or command: the shard's reply, or the call's error. A refusal counts as an
 /// error.
@@ -26,15 +27,20 @@ pub type Answer = Result<Reply<Entry>, CallFailure>;
 
 #[derive(Clone)]
 pub struct Backend {
-    pub shards: Arc<dyn Shards>,
+    pub shards: Arc<PortShards>,
     /// Cancelled when the node begins to stop.
     pub stopping: CancellationToken,
     pub permit: Permit,
 }
 
 impl Backend {
-    pub fn new(shards: Arc<dyn Shards>, stopping: CancellationToken) -> Self {
+    pub fn new(shards: Arc<PortShards>, stopping: CancellationToken) -> Self {
         Self { shards, stopping, permit: Permit::unrestricted() }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn of_fake(shards: Arc<fake_shards::FakeShards>) -> Self {
+        Self::new(PortShards::new(shards, Default::default()), Default::default())
     }
 
     /// Runs a query on the shard of its first key.
@@ -52,7 +58,7 @@ impl Backend {
     ) -> Result<(Reply<Entry>, ReplyRoom), CallFailure> {
         let shard = self.shard_of(query.keys().next());
         self.permit.admit(Step::Read(&query))?;
-        let pending = barrier.read(&*self.shards, shard, query, kind);
+        let pending = barrier.read(&self.shards, shard, query, kind);
         let room = pending.room();
         Ok((self.answer(shard, Effect::Read, pending.await)?, room))
     }
@@ -187,7 +193,7 @@ impl Backend {
             Ok(Reply::Refused(refusal)) => Err(refusal_failure(&refusal)),
             Ok(reply) => Ok(reply),
             Err(error) => {
-                Err(propose_failure(&error, effect, &LazyStatus::of(&*self.shards), shard))
+                Err(propose_failure(&error, effect, &LazyStatus::of(&self.shards), shard))
             }
         }
     }

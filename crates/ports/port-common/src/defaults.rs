@@ -45,7 +45,7 @@ impl Backend {
                 | InvalidDefaults::LongPrefix,
             ) => CallFailure::invalid("INVALID_PREFIX", error.to_string()),
             DefaultsError::Unanswered(error) => {
-                propose_failure(error, effect, &LazyStatus::of(&*self.shards), ShardId::META)
+                propose_failure(error, effect, &LazyStatus::of(&self.shards), ShardId::META)
             }
         }
     }

@@ -15,13 +15,14 @@ use Code::{
 };
 use base::{NodeId, ShardId};
 use shard_api::lineage::Successor;
-use shard_api::{AdminError, NodeStatus, ProposeError, Shards};
+use shard_api::{AdminError, NodeStatus, ProposeError};
 use streams::collection::CollectionRefusal;
 use streams::error::{Refusal, StringRefusal, too_many_ids_text};
 use streams::schedule::DueTimeInSeconds;
 
 use super::deadline::Deadline;
 use super::limits::RETRY_AFTER;
+use crate::shards::PortShards;
 
 /// The reason of a write that was refused because a node is short of memory.
 pub const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
@@ -421,12 +422,12 @@ fn exhausted(reason: &'static str, message: &str) -> CallFailure {
 /// The node's status, computed when the first error needs it and then reused. Computing it visits
 /// every shard, and all appends of a message may fail.
 pub struct LazyStatus<'a> {
-    shards: &'a dyn Shards,
+    shards: &'a PortShards,
     status: OnceLock<NodeStatus>,
 }
 
 impl<'a> LazyStatus<'a> {
-    pub fn of(shards: &'a dyn Shards) -> Self {
+    pub fn of(shards: &'a PortShards) -> Self {
         Self { shards, status: OnceLock::new() }
     }
 

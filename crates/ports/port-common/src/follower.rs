@@ -145,7 +145,7 @@ mod tests {
                 }))
                 .unwrap();
         }
-        let backend = Backend::new(std::sync::Arc::new(shards), Default::default());
+        let backend = Backend::of_fake(std::sync::Arc::new(shards));
         let mut follower = Follower::start(&backend, "s".into(), start, selection).await.unwrap();
         let mut said = Vec::new();
         while let Ok(news) = tokio::time::timeout(

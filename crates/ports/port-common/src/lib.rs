@@ -3,7 +3,7 @@
 //! gRPC, the HTTP API and the console share a protocol-independent view of the cluster: a [`backend`]
 //! takes their requests, and handles permissions, audit lines and failures. The RESP port has Redis's
 //! own errors instead. It shares the [`rights`] and the [`limits`], and like the other ports the users
-//! in [`access`], the [`metrics`] and the [`threads`].
+//! in [`access`], the [`shards`], the [`metrics`] and the [`threads`].
 
 pub mod access;
 pub mod append;
@@ -35,6 +35,7 @@ pub mod range;
 pub mod rights;
 pub mod search;
 pub mod sending;
+pub mod shards;
 pub mod threads;
 pub mod times;
 pub mod token;

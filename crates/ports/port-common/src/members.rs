@@ -4,11 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, Format, NodeId};
-use futures::future::BoxFuture;
+use base::{Feature, NodeId};
 use futures::stream::{BoxStream, StreamExt};
 use node_config::names_nobody;
-use shard_api::{AdminError, ClusterView, Management, Member, MemberChange, NodeStatus};
+use shard_api::{AdminError, Member, MemberChange, Members, NodeStatus};
 
 /// How often the progress of a replacement is checked.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -49,108 +48,46 @@ pub enum ReplaceError {
     Cluster(#[from] AdminError),
 }
 
-/// Changes the members of the cluster.
-pub trait Members: Send + Sync + 'static {
-    /// Replaces node `old` by node `id` in every shard. The stream reports progress and ends after
-    /// the last shard or with an error. A repeated call continues the same replacement. Dropping
-    /// the stream does not stop the replacement.
-    fn replace(
-        &self,
-        old: NodeId,
-        id: NodeId,
-        member: Member,
-    ) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>>;
-
-    /// Records a membership change, or returns a one-line reason for the failure. The shards then adopt the
-    /// change automatically.
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
-
-    /// Enables the newest format that this node knows. Returns the format then in use, or the
-    /// reason for a refusal in one line.
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
+/// Replaces node `old` by node `id` in every shard. The stream reports progress and ends after
+/// the last shard or with an error. A repeated call continues the same replacement. Dropping
+/// the stream does not stop the replacement.
+pub fn replace(
+    members: Arc<dyn Members>,
+    old: NodeId,
+    id: NodeId,
+    member: Member,
+) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>> {
+    let change = Replacement { members, old, id, member: Some(member), reported: None };
+    let steps = futures::stream::try_unfold(change, |mut change| async move {
+        Ok(change.next_progress().await?.map(|progress| (progress, change)))
+    });
+    steps.boxed()
 }
 
-/// The part of [`Management`] that [`NodeMembers`] needs, so that a test can stand in for it.
-pub trait Roster: Send + Sync + 'static {
-    /// See [`shard_api::ClusterView::outline`].
-    fn outline(&self) -> NodeStatus;
-
-    /// Commits the replacement in the meta group. Returns the new node's id.
-    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>>;
-
-    /// Implements [`Members::change`].
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>>;
-
-    /// Implements [`Members::finish_upgrade`].
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>>;
-}
-
-impl<M: Management + ?Sized> Roster for M {
-    fn outline(&self) -> NodeStatus {
-        ClusterView::outline(self)
+/// As [`Members::change_members`], but a new node may have a higher id than the next free one.
+pub async fn change(members: &dyn Members, change: MemberChange) -> Result<(), AdminError> {
+    if let MemberChange::Add { node, .. } | MemberChange::AddStandby { node, .. } = change {
+        skip_to(members, node).await?;
     }
-
-    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>> {
-        self.replace(old, member)
-    }
-
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
-        Management::finish_upgrade(self)
-    }
-
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
-        self.change_members(change)
-    }
-}
-
-/// [`Members`] on top of a node.
-pub struct NodeMembers<R: ?Sized>(pub Arc<R>);
-
-impl<R: Roster + ?Sized> Members for NodeMembers<R> {
-    fn replace(
-        &self,
-        old: NodeId,
-        id: NodeId,
-        member: Member,
-    ) -> BoxStream<'static, Result<ReplaceStatus, ReplaceError>> {
-        let roster = Arc::clone(&self.0);
-        let change = Replacement { roster, old, id, member: Some(member), reported: None };
-        let steps = futures::stream::try_unfold(change, |mut change| async move {
-            Ok(change.next_progress().await?.map(|progress| (progress, change)))
-        });
-        steps.boxed()
-    }
-
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
-        self.0.finish_upgrade()
-    }
-
-    fn change(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
-        Box::pin(async move {
-            if let MemberChange::Add { node, .. } | MemberChange::AddStandby { node, .. } = change {
-                skip_to(&*self.0, node).await?;
-            }
-            self.0.change(change).await
-        })
-    }
+    members.change_members(change).await
 }
 
 /// Makes a new node's id the next free one, if it is higher and the format allows that. Files that
 /// `weir config add` wrote with a wrong host have taken ids that no node will use. Returns the next
 /// free id.
-async fn skip_to(roster: &(impl Roster + ?Sized), id: NodeId) -> Result<NodeId, AdminError> {
-    let status = roster.outline();
+async fn skip_to(members: &dyn Members, id: NodeId) -> Result<NodeId, AdminError> {
+    let status = members.outline();
     let next = NodeId(status.node_id_next);
     if id <= next || !status.format.has(Feature::SkippedIds) {
         return Ok(next);
     }
-    roster.change(MemberChange::SkipTo(id)).await?;
+    members.change_members(MemberChange::SkipTo(id)).await?;
     Ok(id)
 }
 
 /// A running replacement.
-struct Replacement<R: ?Sized> {
-    roster: Arc<R>,
+struct Replacement {
+    members: Arc<dyn Members>,
     old: NodeId,
     id: NodeId,
     /// The new node's addresses; taken when they are committed in the meta group.
@@ -158,7 +95,7 @@ struct Replacement<R: ?Sized> {
     reported: Option<ReplaceStatus>,
 }
 
-impl<R: Roster + ?Sized> Replacement<R> {
+impl Replacement {
     /// Waits until the progress changes. Returns `None` after the last shard.
     async fn next_progress(&mut self) -> Result<Option<ReplaceStatus>, ReplaceError> {
         if let Some(member) = self.member.take() {
@@ -168,7 +105,7 @@ impl<R: Roster + ?Sized> Replacement<R> {
             return Ok(None);
         }
         loop {
-            let status = self.roster.outline();
+            let status = self.members.outline();
             // Without any known shard the progress is unknown, not complete.
             let progress = (!status.shards.is_empty()).then(|| self.progress(&status));
             if progress.is_some() && progress != self.reported {
@@ -181,7 +118,7 @@ impl<R: Roster + ?Sized> Replacement<R> {
 
     /// Commits the replacement in the meta group, unless that has been done before.
     async fn begin(&self, member: Member) -> Result<(), ReplaceError> {
-        let status = self.roster.outline();
+        let status = self.members.outline();
         if status.node_id_next == 0 {
             let reason = "this node does not know the cluster yet; name a running member with \
                           --node HOST:PORT";
@@ -198,11 +135,11 @@ impl<R: Roster + ?Sized> Replacement<R> {
             None => return Err(ReplaceError::NotAMember(self.old)),
         }
         check_reachable(self.id, &member)?;
-        let next = skip_to(&*self.roster, self.id).await?;
+        let next = skip_to(&*self.members, self.id).await?;
         if self.id != next {
             return Err(ReplaceError::WrongId { given: self.id, next });
         }
-        match self.roster.begin(self.old, member).await? {
+        match self.members.replace(self.old, member).await? {
             given if given == self.id => Ok(()),
             next => Err(ReplaceError::RecordedAs { given: self.id, next }),
         }

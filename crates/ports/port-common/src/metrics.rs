@@ -7,7 +7,7 @@ mod facts;
 pub mod figures;
 mod groups;
 mod losses;
-mod metered;
+mod meter;
 mod metric;
 mod observations;
 mod page;
@@ -22,7 +22,7 @@ pub use busiest::Busiest;
 pub use disk::TimedDisk;
 pub use facts::{Facts, resident_bytes};
 pub use groups::{Groups, reached_pending_max};
-pub use metered::MeteredShards;
+pub use meter::Meter;
 pub use observations::{
     CERTIFICATE_EXPIRY, LATENCY_BOUNDS, STARTED_AT, observe_backup, observe_request,
     observe_requests,

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use acl::{Object, Permission};
 use bytes::Bytes;
 use shard_api::MemberChange;
+use shard_api::Members;
 use streams::policy::Policy;
 
 use super::audit_line;
 use super::failure::{CallFailure, Code};
-use super::members::Members;
 use super::rights::{self, Demands, Operation, Step};
 use crate::access::audit;
 use crate::access::caller::Caller;
@@ -127,7 +127,7 @@ impl Permit {
         change: MemberChange,
     ) -> Result<(), CallFailure> {
         let line = self.admit(Step::ChangeNodes(&change))?.unwrap_or_default();
-        self.audited(&line, async { Ok(members.change(change).await?) }).await
+        self.audited(&line, async { Ok(super::members::change(members, change).await?) }).await
     }
 
     pub fn audit(&self, action: &str, result: &str) {

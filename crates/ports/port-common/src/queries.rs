@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
-use shard_api::{Barrier, ProposeError, ReplyKind};
+use shard_api::{ProposeError, ReplyKind};
 use streams::Texts;
 use streams::controls::Holds;
 use streams::error::Refusal;
@@ -16,6 +16,7 @@ use streams::schedule::ScheduledPage;
 use super::backend::Backend;
 use super::failure::{CallFailure, Effect, refusal_failure};
 use super::range::Cursor;
+use crate::shards::Barrier;
 
 impl Backend {
     /// The number of entries from `start` to `end`. The shard reads the first, and counts the rest by its index.

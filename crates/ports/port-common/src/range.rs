@@ -3,7 +3,7 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 use shard_api::client_memory::{Reservation, SMALL_BYTES};
-use shard_api::{Barrier, ReplyKind, ReplyRoom, Subscription, Wait, Wake};
+use shard_api::{ReplyKind, ReplyRoom, Subscription, Wait, Wake};
 use streams::Texts;
 use streams::command::ReadLimits;
 use streams::query::{After, Query};
@@ -15,6 +15,7 @@ use super::limits::{
     PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX, PAGE_READ_BYTES_MAX,
     UNBOUNDED_PAGE_ENTRIES_FIRST,
 };
+use crate::shards::Barrier;
 
 /// A cursor's next query asks for at most this multiple of the number of entries in its last page.
 const PAGE_GROWTH_MAX: u64 = 16;
@@ -270,7 +271,7 @@ mod tests {
     async fn a_reader_learns_once_of_the_trims_that_it_meets() {
         let shards = FakeShards::new(1, base::ManualClock::at(1000).into());
         shards.update_status(|status| status.format = base::Format::NEWEST);
-        let backend = Backend::new(std::sync::Arc::new(shards), Default::default());
+        let backend = Backend::of_fake(std::sync::Arc::new(shards));
         let read = async |cursor: &mut Cursor| {
             let page = cursor.read_page(&backend).await.unwrap();
             (page.entries.len(), page.trimmed_id.is_some())

@@ -11,7 +11,8 @@ use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
 use bytes::Bytes;
-use shard_api::{Barrier, Outcome, Pending, Pipeline, ReplyKind, Shards};
+use port_common::shards::{Barrier, PortShards};
+use shard_api::{Outcome, Pending, Pipeline, ReplyKind};
 use streams::Routing;
 use streams::command::{Command, KeyCommand, ReadGroup, Step, Transaction};
 use streams::limits::READ_BYTES_MAX;
@@ -73,11 +74,11 @@ pub(crate) enum Progress {
 
 impl PendingAnswer {
     /// Sends a query to each shard that it concerns. Each one answers behind a read barrier.
-    pub(crate) fn read(shards: &Arc<dyn Shards>, query: Query) -> Self {
+    pub(crate) fn read(shards: &Arc<PortShards>, query: Query) -> Self {
         Self::read_with(shards, query, Barrier::Needed)
     }
 
-    fn read_with(shards: &Arc<dyn Shards>, query: Query, barrier: Barrier) -> Self {
+    fn read_with(shards: &Arc<PortShards>, query: Query, barrier: Barrier) -> Self {
         match query.keys().take(2).count() {
             1 => Self::read_once(shards, query, barrier),
             _ => Self::Whole(Box::new(WholeRead::start(shards, query, barrier))),
@@ -85,30 +86,30 @@ impl PendingAnswer {
     }
 
     /// Sends a query through the log, where it keeps its place among the pipeline's writes.
-    pub(crate) fn logged_read(shards: &dyn Shards, pipeline: &Pipeline, query: Query) -> Self {
+    pub(crate) fn logged_read(shards: &PortShards, pipeline: &Pipeline, query: Query) -> Self {
         let shard = shard_of(shards, query.keys());
         let transaction = Transaction { watched: Vec::new(), steps: vec![Step::Query(query)] };
         Self::Logged(shards.write_next(pipeline, shard, Command::Transaction(transaction)))
     }
 
     #[deny(clippy::wildcard_enum_match_arm)]
-    fn read_once(shards: &Arc<dyn Shards>, query: Query, barrier: Barrier) -> Self {
-        let kind = reply_kind(&**shards, &query);
-        let send = |shard, query| barrier.read(&**shards, shard, query, kind);
+    fn read_once(shards: &Arc<PortShards>, query: Query, barrier: Barrier) -> Self {
+        let kind = reply_kind(shards, &query);
+        let send = |shard, query| barrier.read(shards, shard, query, kind);
         match query {
             Query::Read { count, limits, streams } => {
-                let (parts, merge) = split_streams(&**shards, streams, limits);
+                let (parts, merge) = split_streams(shards, streams, limits);
                 let query = |streams| Query::Read { count, limits, streams };
                 Self::of(parts, merge, false, |shard, streams| send(shard, query(streams)))
             }
             Query::Exists { keys } => {
-                let parts = split(&**shards, keys, |key| key);
+                let parts = split(shards, keys, |key| key);
                 Self::of(parts, Merge::Sum, false, |shard, keys| {
                     send(shard, Query::Exists { keys })
                 })
             }
             Query::Strings { keys } => {
-                let (parts, order) = split_in_order(&**shards, keys, |key| key);
+                let (parts, order) = split_in_order(shards, keys, |key| key);
                 Self::of(parts, Merge::Strings(order), false, |shard, keys| {
                     send(shard, Query::Strings { keys })
                 })
@@ -154,18 +155,18 @@ impl PendingAnswer {
     }
 
     /// Sends the same query to every shard.
-    fn read_all(shards: &Arc<dyn Shards>, merge: Merge, query: &Query) -> Self {
+    fn read_all(shards: &Arc<PortShards>, merge: Merge, query: &Query) -> Self {
         let parts = shards.shards().into_iter().map(|shard| (shard, ())).collect();
-        let kind = reply_kind(&**shards, query);
+        let kind = reply_kind(shards, query);
         Self::of(parts, merge, false, |shard, ()| shards.read_reserving(shard, query.clone(), kind))
     }
 
     /// Reads the keys of one slot.
-    pub(crate) fn read_slot(shards: &Arc<dyn Shards>, query: SlotQuery) -> Self {
+    pub(crate) fn read_slot(shards: &Arc<PortShards>, query: SlotQuery) -> Self {
         Self::SlotKeys(SlotKeys::read(shards, query))
     }
 
-    fn write_all(shards: &Arc<dyn Shards>, command: &Command) -> Self {
+    fn write_all(shards: &Arc<PortShards>, command: &Command) -> Self {
         // A split may add a shard while the others get the command.
         let mut answers = Vec::new();
         while let Some(shard) = shards.map().shards().nth(answers.len()) {
@@ -175,14 +176,14 @@ impl PendingAnswer {
     }
 
     /// Proposes a command to each shard that it concerns.
-    pub(crate) fn write(shards: &Arc<dyn Shards>, pipeline: &Pipeline, command: Command) -> Self {
+    pub(crate) fn write(shards: &Arc<PortShards>, pipeline: &Pipeline, command: Command) -> Self {
         match command.routing() {
             Routing::OneShard | Routing::KeysTogether => {
                 let shard = shard_of(shards.as_ref(), command.keys());
                 Self::One(shards.write_next(pipeline, shard, command))
             }
             Routing::ByKey(command_of) => {
-                let parts = split(&**shards, command.keys().cloned().collect(), |key| key);
+                let parts = split(shards, command.keys().cloned().collect(), |key| key);
                 Self::of(parts, Merge::Sum, true, |shard, keys| {
                     shards.write_next(pipeline, shard, command_of(keys))
                 })
@@ -192,14 +193,14 @@ impl PendingAnswer {
     }
 
     /// Watches keys of one shard: adds them to `watched` with their revisions.
-    pub(crate) fn watch(shards: &Arc<dyn Shards>, keys: Vec<Bytes>, watched: WatchedKeys) -> Self {
+    pub(crate) fn watch(shards: &Arc<PortShards>, keys: Vec<Bytes>, watched: WatchedKeys) -> Self {
         let shard = shard_of(shards.as_ref(), keys.iter());
         let pending = shards.write(shard, Command::Key(KeyCommand::Watch { keys: keys.clone() }));
         Self::Watch(pending, keys, watched)
     }
 
     /// Changes settings of the whole cluster.
-    pub(crate) fn configure(shards: &Arc<dyn Shards>, settings: BTreeMap<String, u64>) -> Self {
+    pub(crate) fn configure(shards: &Arc<PortShards>, settings: BTreeMap<String, u64>) -> Self {
         Self::Settings(shards.configure(settings))
     }
 
@@ -215,11 +216,11 @@ impl PendingAnswer {
     /// If all streams are in one shard, the read is proposed at once. Otherwise each shard is first
     /// asked whether it has anything to deliver, for two reasons: an error of one shard must be
     /// seen before another one delivers, and an entry's last delivery must come alone.
-    pub(crate) fn read_group(shards: &Arc<dyn Shards>, read: ReadGroup) -> Self {
+    pub(crate) fn read_group(shards: &Arc<PortShards>, read: ReadGroup) -> Self {
         let keys = || read.streams.iter().map(|(key, _)| key);
-        if proposes_at_once(&**shards, keys()) {
-            let shard = shard_of(&**shards, keys());
-            return Self::One(propose_read(&**shards, shard, read));
+        if proposes_at_once(shards, keys()) {
+            let shard = shard_of(shards, keys());
+            return Self::One(propose_read(shards, shard, read));
         }
         Self::Probe(GroupReadProbe::start(shards, read, |_| true))
     }
@@ -227,7 +228,7 @@ impl PendingAnswer {
     /// Reads streams, and blocks until an entry arrives or `deadline` passes. Without a deadline the
     /// read blocks for ever.
     pub(crate) fn block(
-        shards: &Arc<dyn Shards>,
+        shards: &Arc<PortShards>,
         read: StreamRead,
         deadline: Option<Instant>,
     ) -> Self {
@@ -237,7 +238,7 @@ impl PendingAnswer {
     /// WAIT: answers how many followers have synced every write that the shards in `written` have
     /// acknowledged. The answer comes once `wanted` followers have synced, or when `deadline` passes.
     pub(crate) fn wait_replicas(
-        shards: &Arc<dyn Shards>,
+        shards: &Arc<PortShards>,
         written: &[ShardId],
         wanted: usize,
         deadline: Option<Instant>,
@@ -352,7 +353,7 @@ fn only_step(reply: Reply<Entry>) -> Reply<Entry> {
 }
 
 /// The shards that answer one query share the limit of one read.
-fn reply_kind(shards: &dyn Shards, query: &Query) -> ReplyKind {
+fn reply_kind(shards: &PortShards, query: &Query) -> ReplyKind {
     let shards_count = match query.keys().take(2).count() {
         0 => shards.map().len().into(),
         1 => 1,
@@ -377,7 +378,7 @@ fn add_watched(reply: Reply<Entry>, keys: &mut Vec<Bytes>, watched: &WatchedKeys
 /// entries. All streams must be in one shard, whose leader answers an empty read without a log entry.
 /// That needs [`Feature::SkippedNumbers`]: without it, each empty read would write a log entry.
 pub(crate) fn proposes_at_once<'a>(
-    shards: &dyn Shards,
+    shards: &PortShards,
     mut keys: impl Iterator<Item = &'a Bytes>,
 ) -> bool {
     let Some(first) = keys.next().map(|key| shards.shard_of(key)) else { return false };
@@ -386,7 +387,7 @@ pub(crate) fn proposes_at_once<'a>(
 
 /// The shard of the first key. Requests without keys, or with keys of several shards, are handled
 /// before this is called.
-fn shard_of<'a>(shards: &dyn Shards, mut keys: impl Iterator<Item = &'a Bytes>) -> ShardId {
+fn shard_of<'a>(shards: &PortShards, mut keys: impl Iterator<Item = &'a Bytes>) -> ShardId {
     shards.shard_of(keys.next().map_or(&[], |key| key))
 }
 

@@ -11,10 +11,11 @@ use port_common::access::Access;
 use port_common::access::denials::FAILED_LOGIN;
 use port_common::backend::Backend;
 use port_common::metrics::figures::Figures;
-use port_common::metrics::{Busiest, Facts, Groups, MeteredShards, STARTED_AT};
+use port_common::metrics::{Busiest, Facts, Groups, Meter, STARTED_AT};
+use port_common::shards::PortShards;
 use shard_api::board::ProblemBoard;
 use shard_api::problem::Diagnosis;
-use shard_api::{Management, NodeStatus, Shards};
+use shard_api::{Management, NodeStatus};
 use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 use transport::enrolment::Obstacle;
@@ -52,8 +53,7 @@ struct Opened {
     /// A node by name learns its id only when it opens its data.
     id: NodeId,
     node: Arc<dyn Management>,
-    /// The node's shards, wrapped for metrics.
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     console: Option<Arc<Console>>,
 }
 
@@ -82,8 +82,8 @@ impl Pages {
 
     /// Sets the node once it has opened its data.
     pub fn open(&self, node: Arc<dyn Management>) {
-        let metered = MeteredShards::new(node.clone(), self.groups.clone(), self.busiest.clone());
-        let shards: Arc<dyn Shards> = Arc::new(metered);
+        let meter = Meter { groups: self.groups.clone(), busiest: self.busiest.clone() };
+        let shards = PortShards::new(node.clone(), meter);
         // Also where the console is off: that of another node may be on.
         let figures = self.figures_source(&node);
         let for_peers = figures.clone();
@@ -129,8 +129,8 @@ impl Pages {
         self.running.closed().await;
     }
 
-    /// The shards, wrapped for metrics; `None` while the node opens its data.
-    pub fn shards(&self) -> Option<Arc<dyn Shards>> {
+    /// `None` while the node opens its data.
+    pub fn shards(&self) -> Option<Arc<PortShards>> {
         self.opened.get().map(|it| it.shards.clone())
     }
 

@@ -15,8 +15,9 @@ use port_common::failure::{CallFailure, Code};
 use port_common::metrics::{Port, observe_failure};
 use port_common::permit::Permit;
 use port_common::rights::Operation;
+use port_common::shards::PortShards;
 use shard_api::problem::{Diagnosis, Problem, ProblemRecord};
-use shard_api::{ClientMemory, Management, NodeStatus, Shards};
+use shard_api::{ClientMemory, Management, NodeStatus};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -89,10 +90,14 @@ impl Site {
         self.backend.shards.client_memory()
     }
 
+    pub(super) fn shards(&self) -> &PortShards {
+        &self.backend.shards
+    }
+
     pub(super) fn new(
         settings: Settings,
         node: Arc<dyn Management>,
-        shards: Arc<dyn Shards>,
+        shards: Arc<PortShards>,
         access: Arc<Access>,
         clock: Arc<dyn Clock>,
         stopping: CancellationToken,

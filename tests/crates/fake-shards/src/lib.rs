@@ -26,6 +26,7 @@ use topology::{Meta, MetaCommand, ShardMap};
 
 use crate::waits::Waits;
 
+mod members;
 pub mod sample;
 mod waits;
 
@@ -65,6 +66,7 @@ struct Inner {
     shards: Vec<(State, Waits)>,
     meta: Meta,
     status: NodeStatus,
+    replacements: Vec<(NodeId, shard_api::Member)>,
     /// Whether commands change only a copy of the state.
     is_frozen: bool,
     /// The requests that are held back; `None` while requests are answered at once.

@@ -12,6 +12,7 @@ use futures::FutureExt;
 use grpc_port::{GroupsService, StreamsService};
 use parking_lot::Mutex;
 use port_common::access::Access;
+use port_common::shards::PortShards;
 use resp_port::PortMode;
 use shard_api::tasks::Gate;
 use shard_api::{NodeError, Shards};
@@ -135,7 +136,7 @@ impl Machine {
         node: Arc<ShardService>,
         memory_bytes: u64,
     ) -> Process {
-        let shards: Arc<dyn Shards> = node.clone();
+        let shards = PortShards::new(node.clone(), Default::default());
         let access = Arc::new(Access::new(None, self.clock.clone()));
         access.attach(node.clone());
         let options = resp_port::Options {
@@ -218,7 +219,10 @@ impl Process {
 
     /// Its gRPC service for groups. Calls must run inside the process's gate.
     pub(crate) fn groups(&self) -> GroupsService {
-        GroupsService::new(self.node.clone(), self.stop.clone())
+        GroupsService::new(
+            PortShards::new(self.node.clone(), Default::default()),
+            self.stop.clone(),
+        )
     }
 
     /// Stops in order, as after SIGTERM: hands leadership over, finishes pending requests and ends.

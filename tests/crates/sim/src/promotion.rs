@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Entropy, NodeId};
-use shard_api::{ClusterView, Management, MemberChange, NodeError};
+use shard_api::{ClusterView, MemberChange, Members, NodeError};
 use shards::{OfflineEnvironment, PromotionSurvey};
 use store::SwitchFault;
 use tokio::time::Instant;

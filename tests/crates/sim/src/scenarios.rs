@@ -52,7 +52,7 @@ use std::time::Duration;
 
 use base::{EntryId, Feature, Format, NodeId, ShardId};
 use bytes::Bytes;
-use shard_api::{AdminError, ClusterView, Management, NodeError, ShardStatus, Shards};
+use shard_api::{AdminError, ClusterView, Members, NodeError, ShardStatus, Shards};
 use shards::{Reads, ShardService};
 use streams::Texts;
 use streams::command::{Add, Command};

@@ -7,8 +7,8 @@ use base::{ClusterId, Feature, Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shard_api::{
-    AdminError, BackupError, DiskUsage, KnownUsers, Management, Member, ProposeError, ScrubCursor,
-    Scrubbed, ShardBackup, Unavailable, Unreached,
+    AdminError, BackupError, DiskUsage, KnownUsers, Management, Member, Members, ProposeError,
+    ScrubCursor, Scrubbed, ShardBackup, Unavailable, Unreached,
 };
 use streams::Activity;
 use streams::lost::LostEntries;
@@ -20,13 +20,9 @@ use crate::backup::PinnedShard;
 use crate::membership::changes;
 use crate::repair::scrub;
 
-impl Management for ShardService {
+impl Members for ShardService {
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
         Box::pin(self.parts().settings.finish_upgrade())
-    }
-
-    fn check_newcomer(&self, id: NodeId, member: Member) -> BoxFuture<'_, Result<(), Unreached>> {
-        Box::pin(async move { self.parts().admission.check(id, &member.into()).await })
     }
 
     fn change_members(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
@@ -40,6 +36,12 @@ impl Management for ShardService {
             lost,
             member.into(),
         ))
+    }
+}
+
+impl Management for ShardService {
+    fn check_newcomer(&self, id: NodeId, member: Member) -> BoxFuture<'_, Result<(), Unreached>> {
+        Box::pin(async move { self.parts().admission.check(id, &member.into()).await })
     }
 
     fn split_shard(

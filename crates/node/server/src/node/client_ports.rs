@@ -5,12 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use grpc_port::NodeMembers;
 use node_config::Config;
 use port_common::access::Access;
 use port_common::threads::Threads;
 use resp_port::PortMode;
-use shard_api::Shards;
 use shard_api::board::ProblemBoard;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -19,7 +17,6 @@ use web_port::Pages;
 
 use super::World;
 use super::listeners::ClientListeners;
-use super::outside::OutsideAddresses;
 use crate::failure::{MachineError, ServerFailure};
 
 /// The running servers.
@@ -42,14 +39,13 @@ impl ClientPorts {
     ) -> Result<Self, ServerFailure> {
         let stopping = pages.stopping.clone();
         let shards = pages.shards().expect("the caller has opened them");
-        let outside: Arc<dyn Shards> =
-            Arc::new(OutsideAddresses::new(Arc::clone(&shards), &config.cluster.members));
+        let outside = shards.outside(&config.cluster.members);
         let mut tasks = Vec::new();
         let grpc = [(Some(listeners.grpc), &shards), (listeners.outside.grpc, &outside)];
         for (listener, shards) in grpc {
             let Some(listener) = listener else { continue };
             let listener = TcpListener::from_std(listener).map_err(cannot)?;
-            let members = Arc::new(NodeMembers(Arc::clone(node)));
+            let members = Arc::clone(node);
             let shards = Arc::clone(shards);
             let options = grpc_options(config, &pages.access, node);
             let threads = threads.in_turn().collect();

@@ -1,14 +1,12 @@
 //! The cluster behind the server of these tests: node 1 of three. All keys are in one shard, which node 2 leads.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use base::{EntryId, Format, ManualClock, NodeId, ShardId};
 use bytes::Bytes;
 use fake_shards::{FakeShards, Request};
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use port_common::members::Roster;
-use shard_api::{AdminError, ClusterView, Member, NodeStatus, PeerStatus, ShardStatus, Shards};
+use shard_api::{NodeStatus, PeerStatus, ShardStatus, Shards};
 use streams::command::{Add, AddId, Command};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -76,43 +74,4 @@ pub(super) fn last_command(shards: &FakeShards) -> Command {
         Request::Read(_) => None,
     };
     shards.recorded().into_iter().rev().find_map(command).expect("there was a write")
-}
-
-/// Replaces a node at once, and refuses other changes.
-pub(super) struct FakeRoster {
-    pub(super) shards: Arc<FakeShards>,
-    pub(super) replacements: Mutex<Vec<(NodeId, Member)>>,
-}
-
-impl Roster for FakeRoster {
-    fn outline(&self) -> NodeStatus {
-        self.shards.outline()
-    }
-
-    fn begin(&self, old: NodeId, member: Member) -> BoxFuture<'_, Result<NodeId, AdminError>> {
-        self.replacements.lock().unwrap().push((old, member));
-        self.shards.update_status(|status| {
-            let new = NodeId(status.node_id_next);
-            status.node_id_next += 1;
-            let peer = PeerStatus { node: new, connected: true, ..PeerStatus::default() };
-            status.peers.push(peer);
-            let lost = status.peers.iter_mut().find(|peer| peer.node == old);
-            lost.expect("it was a member").replaced_by = Some(new);
-            status.shards[0].voters = vec![NodeId(1), NodeId(2), new];
-            Box::pin(async move { Ok(new) })
-        })
-    }
-
-    fn change(&self, change: shard_api::MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
-        Box::pin(std::future::ready(Err(match change {
-            shard_api::MemberChange::Drain(_) => {
-                AdminError::Unknown("no majority answers".to_owned())
-            }
-            _ => AdminError::Refused("the members are fixed".to_owned()),
-        })))
-    }
-
-    fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
-        Box::pin(std::future::ready(Ok(Format::NEWEST)))
-    }
 }

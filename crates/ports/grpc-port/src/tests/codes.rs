@@ -1,9 +1,8 @@
 //! The status code and details of every refusal and failure.
 
-use std::sync::Arc;
-
 use base::{Format, NodeId, ShardId};
 use port_common::metrics;
+use port_common::shards::PortShards;
 use shard_api::{Outcome, ProposeError};
 use streams::error::Refusal;
 use streams::reply::Reply;
@@ -223,9 +222,11 @@ fn metric(prefix: &str) -> u64 {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 async fn every_refusal_is_counted_by_its_reason_and_by_a_cause_if_it_lies_with_the_cluster() {
     let shards = super::cluster_rig::shards();
-    let metered =
-        metrics::MeteredShards::new(shards.clone(), Default::default(), Default::default());
-    let service = StreamsService::new(Arc::new(metered), &super::options(), Default::default());
+    let service = StreamsService::new(
+        PortShards::new(shards.clone(), Default::default()),
+        &super::options(),
+        Default::default(),
+    );
     let refusals = fake_shards::sample::every_refusal().into_iter().map(refused);
     let errors = table().into_iter().map(|it| it.0).filter(Result::is_err);
     for outcome in refusals.chain(errors) {

@@ -46,7 +46,7 @@ async fn with_idle_group() -> TestServer {
 #[tokio::test]
 async fn entries_fetched_for_a_cancelled_call_are_released() {
     let server = TestServer::start().await;
-    let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
+    let groups = GroupsService::new(server.handle.clone(), server.stopping.clone());
     let token = Token { id: EntryId::new(1, 2), number: 3 };
     let entry = Entry { id: token.id, fields: Some(streams::Texts::of(["n", "v"])) };
     let entries = vec![Fetched { entry, number: token.number, deliveries: 1 }];
@@ -185,7 +185,7 @@ async fn groups_need_the_password() {
 #[tokio::test]
 async fn a_declaration_never_drops_an_option_in_silence() {
     let server = with_idle_group().await;
-    let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
+    let groups = GroupsService::new(server.handle.clone(), server.stopping.clone());
     server.shards.update_status(|status| status.format = base::Format::NEWEST);
     let declare = async |options: &[&str], policy| {
         let options = options.iter().map(|it| it.to_string()).collect();
@@ -224,8 +224,8 @@ async fn a_declaration_never_drops_an_option_in_silence() {
 #[tokio::test(start_paused = true)]
 async fn only_a_call_that_asks_for_heartbeats_gets_them_after_a_confirmation() {
     let server = with_idle_group().await;
-    let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
-    let streams = StreamsService::new(server.shards.clone(), &options(), server.stopping.clone());
+    let groups = GroupsService::new(server.handle.clone(), server.stopping.clone());
+    let streams = StreamsService::new(server.handle.clone(), &options(), server.stopping.clone());
     let hour = Duration::from_secs(3600);
     for (heartbeat_ms, confirmed_ms) in [(0, 0), (1, 1000), (4000, 4000)] {
         let first = v1::ConsumeRequest {

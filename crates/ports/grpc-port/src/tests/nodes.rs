@@ -129,7 +129,7 @@ async fn a_repeated_replacement_is_begun_only_once() {
         let last = seen.last().unwrap();
         assert_eq!((last.shards_done, last.shards_total), (1, 1));
     }
-    let begun = server.roster.replacements.lock().unwrap().clone();
+    let begun = server.shards.replacements();
     assert_eq!(begun.len(), 1);
     assert_eq!((begun[0].0, begun[0].1.peer.as_str()), (NodeId(3), "10.0.0.4:6382"));
 }
@@ -152,7 +152,7 @@ async fn an_impossible_replacement_is_refused_before_anything_changes() {
         let status = steps(&server, request).await.unwrap_err();
         assert_eq!((status.code(), info(&status).reason.as_str()), (code, reason));
     }
-    assert!(server.roster.replacements.lock().unwrap().clone().is_empty());
+    assert!(server.shards.replacements().is_empty());
 }
 
 #[tokio::test]

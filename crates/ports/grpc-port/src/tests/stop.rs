@@ -29,7 +29,7 @@ impl Call {
             ..Default::default()
         };
         requests.unbounded_send(first).unwrap();
-        let groups = GroupsService::new(server.shards.clone(), server.stopping.clone());
+        let groups = GroupsService::new(server.handle.clone(), server.stopping.clone());
         let responses = in_time(groups.consume_from(receiver.map(Ok).boxed())).await.unwrap();
         server.shards.hold();
         let mut call = Self { requests, responses };

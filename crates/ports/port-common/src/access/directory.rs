@@ -10,11 +10,12 @@ use base::{Clock, ShardId, SystemClock};
 use bytes::Bytes;
 use node_config::Password;
 use parking_lot::Mutex;
-use shard_api::{KnownUsers, ProposeError, Shards};
+use shard_api::{KnownUsers, ProposeError};
 use topology::{TokenKey, TokenSecret, UserChanges};
 
 use super::denials::Denials;
 use crate::failure::{CallFailure, Effect, LazyStatus, propose_failure};
+use crate::shards::PortShards;
 
 /// How long a request waits until this node's users are current. It is below the time in which a
 /// client must authenticate, so that the client gets an error and not a closed connection.
@@ -62,7 +63,7 @@ pub enum ChangeError {
 }
 
 impl ChangeError {
-    pub fn failure(self, shards: &dyn Shards) -> CallFailure {
+    pub fn failure(self, shards: &PortShards) -> CallFailure {
         match self {
             Self::Rule(error) => CallFailure::invalid("INVALID_RULE", error.to_string()),
             Self::Propose(error) => {

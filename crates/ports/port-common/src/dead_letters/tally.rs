@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use base::EntryId;
 use bytes::Bytes;
-use shard_api::Barrier;
 use streams::ReadStory;
 use streams::reply::Entry;
 
@@ -18,6 +17,7 @@ use crate::backend::Backend;
 use crate::failure::CallFailure;
 use crate::limits::PAGE_BYTES;
 use crate::range::{Cursor, entry_bytes};
+use crate::shards::Barrier;
 
 /// A stream whose tally takes more memory is not counted any further.
 const MEMORY_BYTES_MAX: usize = 8 << 20;

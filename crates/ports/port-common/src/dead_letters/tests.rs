@@ -61,7 +61,7 @@ impl Rig {
     /// The counts that one request gets, and its number of reads.
     async fn ask(&self) -> ([Option<u64>; 3], usize) {
         let reads_before = self.shards.counts().reads;
-        let backend = Backend::new(self.shards.clone(), Default::default());
+        let backend = Backend::of_fake(self.shards.clone());
         let counting = self.counts.begin(&backend);
         let mut counts = [None; 3];
         for (count, (key, group)) in counts.iter_mut().zip(GROUPS) {

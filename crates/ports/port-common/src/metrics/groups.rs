@@ -14,7 +14,6 @@ use std::time::Duration;
 use base::{Clock, Feature, NodeId, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
-use shard_api::Shards;
 use shard_api::problem::Problem;
 use streams::controls::{Holds, Pause};
 use streams::query::Query;
@@ -29,6 +28,7 @@ use super::text::name_label;
 use super::troubles::{Refused, Troubles};
 use crate::backend::Backend;
 use crate::dead_letters::{Counting, DeadLetterCounts};
+use crate::shards::PortShards;
 
 /// The most groups in the metrics. More would make scrapes slow and dashboards useless.
 const GROUPS_MAX: usize = 1_000;
@@ -176,11 +176,11 @@ impl Groups {
         let leads =
             |it: &&shard_api::ShardStatus| it.leader == Some(status.node) && !it.shard.is_meta();
         let led: Vec<ShardId> = status.shards.iter().filter(leads).map(|it| it.shard).collect();
-        let (streams, ended) = self.streams(&*backend.shards, &led).await;
+        let (streams, ended) = self.streams(&backend.shards, &led).await;
         let counting = self.dead_letters.begin(backend);
         let mut found = Vec::new();
         for key in streams {
-            let mut groups = groups_of(&*backend.shards, &counting, &key, clock.wall_ms()).await;
+            let mut groups = groups_of(&backend.shards, &counting, &key, clock.wall_ms()).await;
             self.note_losses(backend.shard_of(Some(&key)), &mut groups, clock.monotonic());
             found.extend(groups);
             if found.len() > 2 * GROUPS_MAX {
@@ -213,7 +213,7 @@ impl Groups {
     /// whose scan has reached its end.
     async fn streams(
         &self,
-        shards: &dyn Shards,
+        shards: &PortShards,
         led: &[ShardId],
     ) -> (BTreeSet<Bytes>, Vec<ShardId>) {
         let mut streams = {
@@ -285,7 +285,7 @@ fn keep_farthest(found: &mut Vec<Found>) {
 
 /// The groups of a stream; empty if the stream was deleted.
 async fn groups_of(
-    shards: &dyn Shards,
+    shards: &PortShards,
     counting: &Counting<'_>,
     key: &Bytes,
     now_ms: u64,
@@ -336,7 +336,7 @@ pub fn reached_pending_max(group: &GroupStatus) -> Option<u64> {
 
 /// Queries the reasons why a group withholds deliveries. It omits the list of blocking keys, so that no block
 /// has to be read.
-async fn holds(shards: &dyn Shards, (key, group): &Name) -> Holds {
+async fn holds(shards: &PortShards, (key, group): &Name) -> Holds {
     if !shards.format().has(Feature::Controls) {
         return Holds::default();
     }
@@ -349,7 +349,7 @@ async fn holds(shards: &dyn Shards, (key, group): &Name) -> Holds {
 }
 
 /// The age of the first entry of a group that is pending, blocked or undelivered.
-async fn oldest_ms(shards: &dyn Shards, name: &Name, now_ms: u64) -> u64 {
+async fn oldest_ms(shards: &PortShards, name: &Name, now_ms: u64) -> u64 {
     let (key, group) = name.clone();
     match shards.read_here(shards.shard_of(&key), Query::OldestUnacknowledged { key, group }).await
     {

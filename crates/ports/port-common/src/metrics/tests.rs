@@ -123,7 +123,7 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
         ..ShardStatus::default()
     };
     shards.update_status(|status| status.shards = vec![led_by(1)]);
-    let backend = Backend::new(shards.clone(), Default::default());
+    let backend = Backend::of_fake(shards.clone());
     let clock = base::ManualClock::at(5_000);
     let groups = Groups::default();
     groups.refresh(&backend, |_, _| None, &clock).await;

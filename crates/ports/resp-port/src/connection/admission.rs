@@ -58,7 +58,7 @@ impl<S: Socket> Connection<S> {
             }
             // With a probe, a group read is both a read and a write.
             Handler::ReadGroup(_) => {
-                proposes_at_once(&*self.port.shards, keys()) && self.may_write(keys())
+                proposes_at_once(&self.port.shards, keys()) && self.may_write(keys())
             }
             Handler::Transaction(Control::Exec) => {
                 let transaction = &self.session.transaction;

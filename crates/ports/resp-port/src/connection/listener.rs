@@ -8,8 +8,8 @@ use std::sync::Arc;
 use base::Clock;
 use port_common::descriptors::{ConnectionKind, leaves_reserve};
 use port_common::metrics;
+use port_common::shards::PortShards;
 use port_common::threads::Threads;
-use shard_api::Shards;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -38,7 +38,7 @@ impl Service {
     pub fn new(
         listener: std::net::TcpListener,
         options: Options,
-        shards: Arc<dyn Shards>,
+        shards: Arc<PortShards>,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
         let (listener, address) = register(listener)?;
@@ -60,7 +60,7 @@ impl Service {
 
     /// Replaces the port's view of the shards, for example by one with other node addresses.
     #[must_use]
-    pub fn with_shards(self, shards: Arc<dyn Shards>) -> Self {
+    pub fn with_shards(self, shards: Arc<PortShards>) -> Self {
         Self { port: Arc::new(PortState { shards, ..PortState::clone(&self.port) }), ..self }
     }
 
@@ -82,7 +82,7 @@ impl Service {
         let access = &self.port.options.access;
         let mut revision = access.revision();
         let mut announcing = pin!(failover::announce(&self.port));
-        let mut shedding = pin!(follow_subscribers(&*self.port.shards, &self.port.clients));
+        let mut shedding = pin!(follow_subscribers(&self.port.shards, &self.port.clients));
         let is_sentinel = self.port.options.mode == PortMode::Standalone;
         loop {
             // Clients that connected before the stop are still served.
@@ -217,7 +217,7 @@ impl Handle {
     pub fn open(
         options: Options,
         address: SocketAddr,
-        shards: Arc<dyn Shards>,
+        shards: Arc<PortShards>,
         clock: Arc<dyn Clock>,
     ) -> Self {
         let port =

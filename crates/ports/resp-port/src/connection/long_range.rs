@@ -9,9 +9,10 @@ use std::task::{Context, Poll, ready};
 
 use bytes::BytesMut;
 use dialect::protocol::reply;
+use port_common::shards::PortShards;
 use resp::{Protocol, Writer};
 use shard_api::client_memory::Reservation;
-use shard_api::{Outcome, Pending, Shards};
+use shard_api::{Outcome, Pending};
 use streams::limits::RANGE_REST_BYTES;
 use streams::long_range::RangeRest;
 use streams::query::Query;
@@ -23,7 +24,7 @@ use streams::reply::Reply;
 pub(super) struct RangeBroken;
 
 pub(super) struct LongRange {
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     rest: RangeRest,
     protocol: Protocol,
     query: Option<Pending>,
@@ -32,7 +33,7 @@ pub(super) struct LongRange {
 }
 
 impl LongRange {
-    pub(super) fn new(shards: Arc<dyn Shards>, rest: RangeRest, protocol: Protocol) -> Self {
+    pub(super) fn new(shards: Arc<PortShards>, rest: RangeRest, protocol: Protocol) -> Self {
         let memory = shards.client_memory().charge(RANGE_REST_BYTES as usize);
         Self { shards, rest, protocol, query: None, outcome: None, _memory: memory }
     }

@@ -103,7 +103,7 @@ impl PendingRequest {
             Some(Ok(reply)) => {
                 port.note_unsupported_calls(client, &reply);
                 if !self.has_local {
-                    publishing::publish(&*port.shards, &reply);
+                    publishing::publish(&port.shards, &reply);
                 }
                 if self.counts_as_change {
                     port.counters.changes.add(changes_count(&reply));

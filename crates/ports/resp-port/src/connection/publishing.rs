@@ -8,7 +8,7 @@ use dialect::commands::publish;
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::reply::ReplyForm;
 use dialect::spec::DocGroup;
-use shard_api::Shards;
+use port_common::shards::PortShards;
 use streams::command::{Command, Step};
 use streams::reply::{Entry, Reply};
 use streams::scripting::Edition;
@@ -52,7 +52,7 @@ pub(super) fn keep_order(
 }
 
 /// Publishes the messages in the reply to a script or a transaction.
-pub(super) fn publish(shards: &dyn Shards, reply: &Reply<Entry>) {
+pub(super) fn publish(shards: &PortShards, reply: &Reply<Entry>) {
     if let Reply::Transaction(steps) = reply {
         steps.iter().for_each(|step| publish(shards, step));
     }
@@ -71,7 +71,7 @@ impl PendingRequest {
     }
 
     /// Publishes the messages of an answered script or transaction whose client has disconnected.
-    pub(super) fn publish_without_client(&self, shards: &dyn Shards) {
+    pub(super) fn publish_without_client(&self, shards: &PortShards) {
         match (&self.outcome, &self.exec) {
             (Some(Ok(reply)), Some(exec)) => publish_remainders(shards, exec, reply),
             (Some(Ok(reply)), None) => publish(shards, reply),
@@ -80,7 +80,7 @@ impl PendingRequest {
     }
 }
 
-fn publish_remainders(shards: &dyn Shards, exec: &ExecReply, reply: &Reply<Entry>) {
+fn publish_remainders(shards: &PortShards, exec: &ExecReply, reply: &Reply<Entry>) {
     for remainder in exec.remainders(reply) {
         match remainder {
             Remainder::Step(step) => publish(shards, step),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use shard_api::Shards;
+use port_common::shards::PortShards;
 use shard_api::client_memory::SMALL_BYTES;
 
 use super::appends::{Joinable, JoinedRequests, PendingAppends};
@@ -93,7 +93,7 @@ pub(super) struct ReplyQueue {
     last_read_bytes: usize,
     /// `request_bytes`, as part of the node's total.
     request_memory: MemoryShare,
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
 }
 
 impl Drop for ReplyQueue {
@@ -110,7 +110,7 @@ impl Drop for ReplyQueue {
             for mut reply in replies {
                 poll_fn(|context| reply.poll(context)).await;
                 if let Some(request) = reply.request() {
-                    request.publish_without_client(&*shards);
+                    request.publish_without_client(&shards);
                 }
             }
         });

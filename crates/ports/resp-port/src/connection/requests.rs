@@ -13,8 +13,8 @@ use dialect::protocol::reply::ReplyForm;
 use dialect::spec::Spec;
 use futures::FutureExt;
 use port_common::access::audit;
+use port_common::shards::PortShards;
 use resp::{Parsed, Writer};
-use shard_api::Shards;
 use streams::command::{Command, ReadFrom};
 use streams::query::Query;
 use tokio::io::{AsyncReadExt, ReadBuf};
@@ -78,7 +78,7 @@ impl ShardRequest {
         }
     }
 
-    fn of_defaults(request: DefaultsRequest, shards: &dyn Shards) -> Self {
+    fn of_defaults(request: DefaultsRequest, shards: &PortShards) -> Self {
         match request {
             DefaultsRequest::List => Self::read(request.send(shards), ReplyForm::NullArray),
             DefaultsRequest::Change(_) => {
@@ -377,7 +377,7 @@ impl<S: Socket> Connection<S> {
                 ReplyForm::NullString,
                 false,
             ),
-            Handler::Defaults(parse) => ShardRequest::of_defaults(parse(args)?, &**shards),
+            Handler::Defaults(parse) => ShardRequest::of_defaults(parse(args)?, shards),
             Handler::Local(_) | Handler::Transaction(_) | Handler::Container(_) => {
                 return Err(SyntaxError::Syntax);
             }
@@ -394,7 +394,7 @@ impl<S: Socket> Connection<S> {
     }
 
     fn logged_read(&self, query: Query) -> ShardRequest {
-        let answer = PendingAnswer::logged_read(&*self.port.shards, &self.pipeline, query);
+        let answer = PendingAnswer::logged_read(&self.port.shards, &self.pipeline, query);
         ShardRequest {
             class: OrderClass::LoggedRead,
             ..ShardRequest::read(answer, ReplyForm::NullArray)

@@ -274,7 +274,7 @@ impl<S: Socket> Connection<S> {
         let mut replies_bytes = 0;
         for remainder in exec.remainders(reply) {
             match remainder {
-                Remainder::Step(step) => publishing::publish(&*self.port.shards, step),
+                Remainder::Step(step) => publishing::publish(&self.port.shards, step),
                 Remainder::Local(at, spec, args) => {
                     let written = self.run_queued_local(spec, args);
                     replies_bytes += written.len();

@@ -15,7 +15,8 @@ use std::task::{Context, Poll, ready};
 
 use base::{EntryId, ShardId};
 use bytes::Bytes;
-use shard_api::{Barrier, Outcome, Pending, ProposeError, Shards, Subscription, Wait, Wake};
+use port_common::shards::{Barrier, PortShards};
+use shard_api::{Outcome, Pending, ProposeError, Subscription, Wait, Wake};
 use streams::command::{ReadGroup, ReadLimits};
 use streams::error::Refusal;
 use streams::query::{After, Query};
@@ -59,7 +60,7 @@ pub(crate) enum Unblock {
 }
 
 pub(crate) struct BlockingRead {
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     read: StreamRead,
     stage: Stage,
     /// One registration for each shard, made when the read first blocks.
@@ -86,7 +87,7 @@ struct LastIds {
 
 impl BlockingRead {
     pub(super) fn start(
-        shards: &Arc<dyn Shards>,
+        shards: &Arc<PortShards>,
         read: StreamRead,
         deadline: Option<Instant>,
     ) -> Self {
@@ -241,18 +242,18 @@ impl BlockingRead {
     fn block(&mut self) {
         self.stage = Stage::Blocked;
         match &mut self.read {
-            StreamRead::Plain(query) => self.watches = watch_streams(&*self.shards, query),
+            StreamRead::Plain(query) => self.watches = watch_streams(&self.shards, query),
             StreamRead::InGroup(read) if self.watches.is_empty() => {
-                self.watches = watch_group(&*self.shards, read)
+                self.watches = watch_group(&self.shards, read)
             }
             StreamRead::InGroup(_) => self.watches.iter_mut().for_each(|(_, watch)| watch.resume()),
         }
     }
 }
 
-fn first_stage(shards: &Arc<dyn Shards>, read: &StreamRead) -> Stage {
+fn first_stage(shards: &Arc<PortShards>, read: &StreamRead) -> Stage {
     match read {
-        StreamRead::Plain(query) => Stage::ResolvingLast(fetch_last_ids(&**shards, query)),
+        StreamRead::Plain(query) => Stage::ResolvingLast(fetch_last_ids(shards, query)),
         StreamRead::InGroup(read) => {
             Stage::Reading(Box::new(PendingAnswer::read_group(shards, read.clone())))
         }
@@ -260,7 +261,7 @@ fn first_stage(shards: &Arc<dyn Shards>, read: &StreamRead) -> Stage {
 }
 
 /// Asks for the last id of each stream that is read from `$`.
-fn fetch_last_ids(shards: &dyn Shards, query: &Query) -> Vec<LastIds> {
+fn fetch_last_ids(shards: &PortShards, query: &Query) -> Vec<LastIds> {
     let Query::Read { streams, .. } = query else { return Vec::new() };
     let from_last = streams.iter().filter(|(_, after)| *after == After::Last);
     let keys: Vec<Bytes> = from_last.map(|(key, _)| key.clone()).collect();
@@ -301,15 +302,15 @@ fn poll_last_ids(
 
 /// Repeats a group read at the shards that woke it. If there are several, probes them for entries first. They
 /// share MAXCOUNT and MAXSIZE, and a last delivery (an entry's final attempt) must be alone in its reply.
-fn read_woken(shards: &Arc<dyn Shards>, read: ReadGroup, woken: &[ShardId]) -> PendingAnswer {
+fn read_woken(shards: &Arc<PortShards>, read: ReadGroup, woken: &[ShardId]) -> PendingAnswer {
     if woken.len() > 1 {
         let probe = GroupReadProbe::start(shards, read, |shard| woken.contains(&shard));
         return PendingAnswer::Probe(probe);
     }
-    let (parts, merge) = split_streams(&**shards, read.streams.clone(), ReadLimits::default());
+    let (parts, merge) = split_streams(shards, read.streams.clone(), ReadLimits::default());
     let answer = |(shard, streams): (ShardId, Vec<_>)| {
         let read = ReadGroup { streams, ..read.clone() };
-        Part { shard, read, has_entries: woken.contains(&shard) }.propose(&**shards)
+        Part { shard, read, has_entries: woken.contains(&shard) }.propose(shards)
     };
     let mut answers: Vec<ShardAnswer> = parts.into_iter().map(answer).collect();
     if answers.len() == 1
@@ -323,7 +324,7 @@ fn read_woken(shards: &Arc<dyn Shards>, read: ReadGroup, woken: &[ShardId]) -> P
 
 /// Registers an XREAD with its shards. A stream that is read from `+` was empty, so any entry will
 /// do.
-fn watch_streams(shards: &dyn Shards, query: &mut Query) -> Vec<(ShardId, Subscription)> {
+fn watch_streams(shards: &PortShards, query: &mut Query) -> Vec<(ShardId, Subscription)> {
     let Query::Read { streams, .. } = &mut *query else { return Vec::new() };
     for (key, after) in &mut *streams {
         detach(key);
@@ -341,7 +342,7 @@ fn watch_streams(shards: &dyn Shards, query: &mut Query) -> Vec<(ShardId, Subscr
 }
 
 /// Registers an XREADGROUP with its shards.
-fn watch_group(shards: &dyn Shards, read: &mut ReadGroup) -> Vec<(ShardId, Subscription)> {
+fn watch_group(shards: &PortShards, read: &mut ReadGroup) -> Vec<(ShardId, Subscription)> {
     let keys = read.streams.iter_mut().map(|(key, _)| key);
     keys.chain([&mut read.group, &mut read.consumer]).for_each(detach);
     let (parts, _) = split_streams(shards, read.streams.clone(), ReadLimits::default());

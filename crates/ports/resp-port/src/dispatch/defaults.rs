@@ -2,8 +2,9 @@
 //! their replies are built here, from the generic reply items that can describe any RESP value.
 
 use bytes::Bytes;
+use port_common::shards::PortShards;
+use shard_api::Outcome;
 use shard_api::defaults::{DefaultsChange, DefaultsError};
-use shard_api::{Outcome, Shards};
 use streams::defaults::PrefixDefaults;
 use streams::reply::{Entry, Reply};
 use streams::scripting::Item;
@@ -19,7 +20,7 @@ pub(crate) enum DefaultsRequest {
 
 impl DefaultsRequest {
     /// Starts the request. A change runs to its end, even if the client disconnects.
-    pub(crate) fn send(self, shards: &dyn Shards) -> PendingAnswer {
+    pub(crate) fn send(self, shards: &PortShards) -> PendingAnswer {
         match self {
             Self::List => {
                 let listed = shards.defaults();

@@ -6,7 +6,8 @@ use std::task::{Context, Poll, ready};
 
 use base::ShardId;
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, ProposeError, ReplyRoom, Shards};
+use port_common::shards::PortShards;
+use shard_api::{Outcome, Pending, ProposeError, ReplyRoom};
 use streams::command::{Command, DeliveryCommand, ReadGroup, ReadLimits};
 use streams::reply::Reply;
 
@@ -127,13 +128,13 @@ pub(super) fn may_have_happened(error: &ProposeError) -> bool {
 }
 
 /// Proposes a group read of streams that are all in one shard.
-pub(super) fn propose_read(shards: &dyn Shards, shard: ShardId, read: ReadGroup) -> Pending {
+pub(super) fn propose_read(shards: &PortShards, shard: ShardId, read: ReadGroup) -> Pending {
     shards.write(shard, Command::Delivery(DeliveryCommand::Read(read)))
 }
 
 /// Groups items by the shard of their key. Shards stand in the order in which they are first named.
 pub(super) fn split<T>(
-    shards: &dyn Shards,
+    shards: &PortShards,
     items: Vec<T>,
     key: impl Fn(&T) -> &Bytes,
 ) -> Vec<(ShardId, Vec<T>)> {
@@ -143,7 +144,7 @@ pub(super) fn split<T>(
 /// Groups items by shard like [`split`], and also returns the index of each item's part. It looks up each key's
 /// shard only once, because a shard split may change the map meanwhile.
 pub(super) fn split_in_order<T>(
-    shards: &dyn Shards,
+    shards: &PortShards,
     items: Vec<T>,
     key: impl Fn(&T) -> &Bytes,
 ) -> (Vec<(ShardId, Vec<T>)>, Vec<usize>) {
@@ -166,7 +167,7 @@ pub(super) type StreamParts<F> = Vec<(ShardId, Vec<(Bytes, F)>)>;
 
 /// Groups the streams of a read by shard, and tells how to merge the replies.
 pub(super) fn split_streams<F>(
-    shards: &dyn Shards,
+    shards: &PortShards,
     streams: Vec<(Bytes, F)>,
     limits: ReadLimits,
 ) -> (StreamParts<F>, Merge) {
@@ -177,7 +178,7 @@ pub(super) fn split_streams<F>(
 
 /// As [`split_streams`], but a part has only consecutive streams, so a shard may have several parts.
 pub(super) fn split_consecutive<F>(
-    shards: &dyn Shards,
+    shards: &PortShards,
     streams: Vec<(Bytes, F)>,
 ) -> (StreamParts<F>, Merge) {
     let mut parts = StreamParts::new();

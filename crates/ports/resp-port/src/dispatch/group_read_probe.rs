@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use base::{Feature, ShardId};
-use shard_api::{Outcome, ProposeError, Shards};
+use port_common::shards::PortShards;
+use shard_api::{Outcome, ProposeError};
 use streams::command::{GroupReadEffect, ReadGroup, ReadLimits, Receiver};
 use streams::query::Query;
 use streams::reply::Reply;
@@ -22,7 +23,7 @@ use super::merge::Merge;
 use super::sequential_read::{Part, SequentialRead};
 
 pub(crate) struct GroupReadProbe {
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     reads: Vec<(ShardId, ReadGroup)>,
     answers: Vec<ShardAnswer>,
     merge: Merge,
@@ -38,14 +39,14 @@ impl GroupReadProbe {
     /// Starts to ask the shards of a group read whether they have anything to deliver. Shards for which
     /// `may_have_entries` is false are skipped.
     pub(super) fn start(
-        shards: &Arc<dyn Shards>,
+        shards: &Arc<PortShards>,
         read: ReadGroup,
         may_have_entries: impl Fn(ShardId) -> bool,
     ) -> Self {
         let (parts, merge) = if read.limits == ReadLimits::default() {
-            split_streams(&**shards, read.streams, read.limits)
+            split_streams(shards, read.streams, read.limits)
         } else {
-            split_consecutive(&**shards, read.streams)
+            split_consecutive(shards, read.streams)
         };
         let read = ReadGroup { streams: Vec::new(), ..read };
         let part = |(shard, streams)| (shard, ReadGroup { streams, ..read.clone() });
@@ -90,7 +91,7 @@ impl GroupReadProbe {
         });
         let merge = std::mem::replace(&mut self.merge, Merge::Sum);
         Poll::Ready(Ok(if limits == ReadLimits::default() {
-            let answers = parts.map(|part| part.propose(&*self.shards)).collect();
+            let answers = parts.map(|part| part.propose(&self.shards)).collect();
             Proposal::AtOnce(FanOut::new(answers, merge, true))
         } else {
             let shards = Arc::clone(&self.shards);

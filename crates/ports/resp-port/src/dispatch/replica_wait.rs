@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use base::ShardId;
-use shard_api::{Outcome, ReplicaCount, Shards};
+use port_common::shards::PortShards;
+use shard_api::{Outcome, ReplicaCount};
 use streams::reply::Reply;
 use tokio::time::Instant;
 
@@ -25,13 +26,13 @@ impl ReplicaWait {
     /// `deadline` (`None`: for ever). A client that wrote nothing gets the number of connected
     /// nodes.
     pub(super) fn start(
-        shards: &Arc<dyn Shards>,
+        shards: &Arc<PortShards>,
         written: &[ShardId],
         wanted: usize,
         deadline: Option<Instant>,
     ) -> Self {
         let synced_min = match written {
-            [] => connected_count(&**shards),
+            [] => connected_count(shards),
             _ => usize::MAX,
         };
         let ask = |shard: &ShardId| shards.replicas_synced(*shard, wanted, deadline);
@@ -68,7 +69,7 @@ impl ReplicaWait {
 }
 
 /// Other nodes that this one is connected to.
-fn connected_count(shards: &dyn Shards) -> usize {
+fn connected_count(shards: &PortShards) -> usize {
     let status = shards.outline();
     status.peers.iter().filter(|peer| peer.connected && peer.node != status.node).count()
 }

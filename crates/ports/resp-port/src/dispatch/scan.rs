@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, ReplyKind, Shards};
+use port_common::shards::PortShards;
+use shard_api::{Outcome, Pending, ReplyKind};
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{KeyType, SCAN_POSITION_BITS};
@@ -22,7 +23,7 @@ pub(crate) struct Scan {
 
 impl Scan {
     pub(super) fn start(
-        shards: &Arc<dyn Shards>,
+        shards: &Arc<PortShards>,
         cursor: u64,
         count: u64,
         pattern: Option<Bytes>,

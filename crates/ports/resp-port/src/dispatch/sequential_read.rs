@@ -8,7 +8,8 @@ use std::task::{Context, Poll, ready};
 
 use base::{EntryId, Feature, ShardId};
 use bytes::Bytes;
-use shard_api::{Outcome, Pending, ReplyRoom, Shards};
+use port_common::shards::PortShards;
+use shard_api::{Outcome, Pending, ReplyRoom};
 use streams::command::{GroupReadEffect, ReadFrom, ReadGroup, ReadLimits, Receiver};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -25,7 +26,7 @@ pub(super) struct Part {
 }
 
 impl Part {
-    pub(super) fn propose(self, shards: &dyn Shards) -> ShardAnswer {
+    pub(super) fn propose(self, shards: &PortShards) -> ShardAnswer {
         if self.has_entries {
             ShardAnswer::Pending(propose_read(shards, self.shard, self.read))
         } else {
@@ -35,7 +36,7 @@ impl Part {
 }
 
 pub(crate) struct SequentialRead {
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     unread: VecDeque<Part>,
     stage: Stage,
     limits_left: ReadLimits,
@@ -56,7 +57,7 @@ enum Stage {
 
 impl SequentialRead {
     pub(super) fn new(
-        shards: Arc<dyn Shards>,
+        shards: Arc<PortShards>,
         parts: VecDeque<Part>,
         limits: ReadLimits,
         merge: Merge,
@@ -107,7 +108,7 @@ impl SequentialRead {
         }
         let shard = part.shard;
         let read = part.read.clone();
-        match part.propose(&*self.shards) {
+        match part.propose(&self.shards) {
             ShardAnswer::Pending(pending) => Stage::Reading(shard, read, pending),
             done @ ShardAnswer::Done(_) => {
                 self.answers.push(done);

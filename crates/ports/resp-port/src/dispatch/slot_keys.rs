@@ -6,7 +6,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use shard_api::{Outcome, Pending, ReplyKind, Shards};
+use port_common::shards::PortShards;
+use shard_api::{Outcome, Pending, ReplyKind};
 use streams::query::Query;
 use streams::reply::Reply;
 use topology::{SlotId, slot_of};
@@ -20,7 +21,7 @@ pub(crate) struct SlotQuery {
 }
 
 pub(crate) struct SlotKeys {
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     /// The number of shards when the slot's shard was chosen.
     shards_count: u16,
     query: SlotQuery,
@@ -28,7 +29,7 @@ pub(crate) struct SlotKeys {
 }
 
 impl SlotKeys {
-    pub(super) fn read(shards: &Arc<dyn Shards>, query: SlotQuery) -> Self {
+    pub(super) fn read(shards: &Arc<PortShards>, query: SlotQuery) -> Self {
         let map = shards.map();
         let keys = shards.read_reserving(
             map.shard_of_slot(query.slot),

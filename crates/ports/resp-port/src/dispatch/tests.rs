@@ -2,6 +2,7 @@
 
 use base::{EntryId, Format};
 use fake_shards::{FakeShards, Request};
+use port_common::shards::PortShards;
 use shard_api::{ClusterView, ProposeError};
 use streams::SCAN_POSITION_BITS;
 use streams::command::{GroupReadEffect, KeyCommand, ReadFrom, ReadLimits, ShardCommand};
@@ -29,16 +30,16 @@ impl Script {
     }
 }
 
-fn scripted() -> (Script, Arc<dyn Shards>) {
+fn scripted() -> (Script, Arc<PortShards>) {
     scripted_in(Format::default())
 }
 
-fn scripted_in(format: Format) -> (Script, Arc<dyn Shards>) {
+fn scripted_in(format: Format) -> (Script, Arc<PortShards>) {
     let by_letter = |key: &[u8]| ShardId(u16::from(key[0] - b'a'));
     let shards = Arc::new(FakeShards::new(3, Arc::default()).with_placement(by_letter));
     shards.update_status(|status| status.format = format);
     shards.hold();
-    (Script(shards.clone()), shards)
+    (Script(shards.clone()), PortShards::new(shards, Default::default()))
 }
 
 fn poll(answer: &mut PendingAnswer) -> Poll<Outcome> {
@@ -210,7 +211,7 @@ fn a_read_of_several_shards_respects_maxcount() {
 /// Starts a group read with limits, of streams that all have entries.
 fn limited_read(
     script: &Script,
-    shards: &Arc<dyn Shards>,
+    shards: &Arc<PortShards>,
     keys: &[&'static str],
     limits: ReadLimits,
 ) -> PendingAnswer {

@@ -6,13 +6,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use shard_api::{Barrier, Outcome, Shards};
+use port_common::shards::{Barrier, PortShards};
+use shard_api::Outcome;
 use streams::query::Query;
 
 use super::PendingAnswer;
 
 pub(crate) struct WholeRead {
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     query: Query,
     /// The number of shards before the query was divided.
     shards_count: u16,
@@ -20,7 +21,7 @@ pub(crate) struct WholeRead {
 }
 
 impl WholeRead {
-    pub(super) fn start(shards: &Arc<dyn Shards>, query: Query, barrier: Barrier) -> Self {
+    pub(super) fn start(shards: &Arc<PortShards>, query: Query, barrier: Barrier) -> Self {
         let shards_count = shards.map().len();
         let answer = PendingAnswer::read_once(shards, query.clone(), barrier);
         Self { shards: Arc::clone(shards), query, shards_count, answer }

@@ -13,8 +13,9 @@ use dialect::protocol::error::SyntaxError;
 use dialect::spec::Spec;
 use port_common::access::audit;
 use port_common::metrics::{self, Port};
+use port_common::shards::PortShards;
+use shard_api::NodeStatus;
 use shard_api::settings::Compatibility;
-use shard_api::{NodeStatus, Shards};
 use streams::reply::{Entry, Reply};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -39,7 +40,7 @@ use crate::limits;
 pub(crate) struct PortState {
     pub(crate) options: Options,
     pub(crate) address: SocketAddr,
-    pub(crate) shards: Arc<dyn Shards>,
+    pub(crate) shards: Arc<PortShards>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) clients: Arc<Clients>,
     pub(crate) channels: Arc<Channels>,
@@ -98,7 +99,7 @@ impl PortState {
     pub(crate) fn new(
         options: Options,
         address: SocketAddr,
-        shards: Arc<dyn Shards>,
+        shards: Arc<PortShards>,
         clock: Arc<dyn Clock>,
         specs: impl Iterator<Item = &'static Spec>,
     ) -> Self {
@@ -219,7 +220,7 @@ impl PortState {
     pub(crate) fn record_error_for(&self, client: &Client, text: &str) {
         self.record_error(text);
         debezium::check_error(&self.counters, client, text);
-        super::shedding::check_error(&*self.shards, client, text);
+        super::shedding::check_error(&self.shards, client, text);
     }
 
     pub(crate) fn show_to_monitors(&self, spec: &Spec, client: &Client, args: &[Bytes]) {

@@ -3,15 +3,14 @@
 
 use std::convert::Infallible;
 
-use shard_api::ClusterView;
-
 use super::clients::{Client, Clients};
 use super::sentinel::is_for_events;
 use super::subscriptions::ChannelKind;
+use port_common::shards::PortShards;
 
 /// Closes the client's connection gracefully after a CLUSTERDOWN or UNKNOWN error, if another node may be able
 /// to serve its request.
-pub(super) fn check_error(shards: &dyn ClusterView, client: &Client, error: &str) {
+pub(super) fn check_error(shards: &PortShards, client: &Client, error: &str) {
     let is_unserved = matches!(error.split(' ').next(), Some("CLUSTERDOWN" | "UNKNOWN"));
     if is_unserved && !shards.shedding().borrow().is_empty() {
         client.send_away();
@@ -20,7 +19,7 @@ pub(super) fn check_error(shards: &dyn ClusterView, client: &Client, error: &str
 
 /// Disconnects the subscribers each time this node is cut off. Otherwise they would silently miss the messages
 /// from other nodes.
-pub(crate) async fn follow_subscribers(shards: &dyn ClusterView, clients: &Clients) -> Infallible {
+pub(crate) async fn follow_subscribers(shards: &PortShards, clients: &Clients) -> Infallible {
     let mut shedding = shards.shedding();
     while shedding.wait_for(|it| !it.cut_off.is_empty()).await.is_ok() {
         clients.list().iter().filter(|it| needs_peers(it)).for_each(|it| it.send_away());

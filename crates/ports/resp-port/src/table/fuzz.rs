@@ -16,8 +16,9 @@ use dialect::protocol::reply;
 use dialect::protocol::reply::ReplyForm;
 use fake_shards::check_encoding;
 use fake_shards::sample::{self, NOW};
+use port_common::shards::PortShards;
 use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
-use shard_api::{Outcome, Shards};
+use shard_api::Outcome;
 use streams::command::{self, DeliveryCommand, Step};
 
 use super::Handler::{Configure, Transaction};
@@ -40,7 +41,7 @@ type Outcomes = BTreeMap<String, [u64; 2]>;
 /// The port that one thread of the fuzzer uses.
 struct Checker<'a> {
     port: Arc<PortState>,
-    shards: Arc<dyn Shards>,
+    shards: Arc<PortShards>,
     outcomes: Outcomes,
     all: &'a Mutex<Outcomes>,
 }
@@ -69,7 +70,7 @@ impl<'a> Checker<'a> {
             sentinel_names: Vec::new(),
             unsupported: Default::default(),
         };
-        let shards: Arc<dyn Shards> = sample::shard();
+        let shards = PortShards::new(sample::shard(), Default::default());
         let clock = Arc::new(ManualClock::at(NOW.now_ms));
         let address = "127.0.0.1:6379".parse().unwrap();
         let port = Arc::new(PortState::new(

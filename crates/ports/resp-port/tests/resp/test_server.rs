@@ -7,6 +7,7 @@ use base::{ManualClock, NodeId};
 use fake_shards::FakeShards;
 use node_config::Password;
 use port_common::access::Access;
+use port_common::shards::PortShards;
 use resp_port::{Handle, Options, PortMode, Service};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -50,7 +51,7 @@ impl TestServer {
         let service = Service::new(
             listener,
             options,
-            Arc::clone(&shards) as Arc<dyn shard_api::Shards>,
+            PortShards::new(shards.clone(), Default::default()),
             Arc::clone(&clock) as Arc<dyn base::Clock>,
         )
         .unwrap();

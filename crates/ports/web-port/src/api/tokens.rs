@@ -14,7 +14,7 @@ use crate::params::Params;
 
 pub(super) async fn issue(request: Submission<'_>, body: Body) -> Result<Response, CallFailure> {
     let wanted = request.options(body).await?;
-    let issued = issuing::issue(&request.client.caller, &*request.site.node, wanted).await?;
+    let issued = issuing::issue(&request.client.caller, request.site.shards(), wanted).await?;
     let body = json!({ "token": issued.token, "expires_ms": issued.expires_ms });
     Ok(response::json(StatusCode::OK, body.to_string()))
 }

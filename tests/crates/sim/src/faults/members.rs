@@ -3,7 +3,7 @@
 
 use base::{Entropy, NodeId};
 use futures::FutureExt;
-use shard_api::{ClusterView, Management, MemberChange, NodeState};
+use shard_api::{ClusterView, MemberChange, Members, NodeState};
 
 use super::{Faults, Kind, Recovery};
 use crate::cluster::{Cluster, is_gone, member, own_state};

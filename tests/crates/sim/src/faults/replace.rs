@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use base::{Entropy, NodeId};
-use shard_api::Management;
+use shard_api::Members;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 

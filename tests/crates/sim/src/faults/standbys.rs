@@ -1,7 +1,7 @@
 //! An operator who switches voters and standbys, and chooses the moments at which a node is promoted.
 
 use base::{Entropy, NodeId};
-use shard_api::{ClusterView, Management, MemberChange};
+use shard_api::{ClusterView, MemberChange, Members};
 
 use super::Faults;
 use crate::cluster::Cluster;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::NodeId;
 use journal::guard::{Forming, Identity};
-use shard_api::{ClusterView, Management};
+use shard_api::{ClusterView, Members};
 use tokio::time::sleep;
 
 use super::{options, ran_in_child, run, run_here, scenario};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use shard_api::{Management, MemberChange, NodeStatus};
+use shard_api::{MemberChange, Members, NodeStatus};
 use store::Store;
 use tokio::time::{Instant, sleep};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base::{Clock, NodeId, ShardId, SlotId};
 use shard_api::problem::ProblemKind;
-use shard_api::{ClusterView, Management, MemberChange};
+use shard_api::{ClusterView, MemberChange, Members};
 use tokio::time::{Instant, sleep};
 
 use super::{append, little_journal, scenario, scenario_with};

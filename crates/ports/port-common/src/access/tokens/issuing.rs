@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use serde::Deserialize;
-use shard_api::Shards;
 
 use super::{Claims, Scope};
 use crate::access::caller::Caller;
@@ -12,6 +11,7 @@ use crate::checks::at_most;
 use crate::failure::CallFailure;
 use crate::permit::Permit;
 use crate::rights::Operation;
+use crate::shards::PortShards;
 
 const TTL_MS_DEFAULT: u64 = 15 * 60_000;
 const TTL_MS_MAX: u64 = 24 * 3_600_000;
@@ -39,7 +39,7 @@ pub struct Issued {
 /// Only a cluster's first token writes something: the key.
 pub async fn issue(
     caller: &Arc<Caller>,
-    shards: &dyn Shards,
+    shards: &PortShards,
     request: TokenRequest,
 ) -> Result<Issued, CallFailure> {
     let access = &caller.access;

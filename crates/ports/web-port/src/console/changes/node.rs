@@ -2,7 +2,6 @@
 
 use base::NodeId;
 use port_common::failure::CallFailure;
-use port_common::members::NodeMembers;
 use port_common::permit::Permit;
 use port_common::rights::Operation;
 use shard_api::MemberChange;
@@ -43,6 +42,6 @@ async fn record(
     permit: &Permit,
     change: MemberChange,
 ) -> Result<Next, CallFailure> {
-    permit.change_nodes(&NodeMembers(visit.site.node.clone()), change).await?;
+    permit.change_nodes(&*visit.site.node, change).await?;
     Ok(Next::GoTo(outcome::link(Link::to(View::Cluster), Done::Saved, Tally::changed(1))))
 }
