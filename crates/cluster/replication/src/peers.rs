@@ -3,6 +3,7 @@
 
 pub(crate) mod batching;
 pub mod clock;
+pub(crate) mod layout;
 pub mod memory;
 mod patience;
 pub mod router;

@@ -3,14 +3,39 @@
 use std::fmt;
 
 use crate::Entropy;
+use borsh::{BorshDeserialize, BorshSerialize};
 
 /// A node of the cluster. The id of a removed node is never reused.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    BorshSerialize,
+    BorshDeserialize,
+)]
 pub struct NodeId(pub u64);
 
 /// A Raft group. Each shard owns a range of slots, except [`ShardId::META`], which records the
 /// cluster itself.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    BorshSerialize,
+    BorshDeserialize,
+)]
 pub struct ShardId(pub u16);
 
 /// The ids of inboxes: far above those of data shards, and below the meta group's.
@@ -44,7 +69,19 @@ impl ShardId {
 }
 
 /// A cluster, identified by random bits chosen when it was formed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    BorshSerialize,
+    BorshDeserialize,
+)]
 pub struct ClusterId(pub u128);
 
 impl ClusterId {

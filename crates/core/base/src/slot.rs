@@ -1,10 +1,24 @@
 //! Keys to slots, as in Redis Cluster: CRC16/XMODEM of the key or of its `{tag}`, modulo 16384.
 
+use borsh::{BorshDeserialize, BorshSerialize};
+
 /// Slots in a cluster.
 pub const SLOTS_COUNT: u16 = 16384;
 
 /// One of the [`SLOTS_COUNT`] slots.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    BorshSerialize,
+    BorshDeserialize,
+)]
 pub struct SlotId(pub u16);
 
 /// The slot of a key. If the text between the first `{` and the next `}` is not empty, only that tag

@@ -1,6 +1,7 @@
 //! The cluster's default limits for streams, by key prefix. This module only stores them: each shard
 //! applies its own copy.
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use std::collections::BTreeMap;
 
 /// The most key prefixes that may have defaults. Each checkpoint of each shard repeats all of them.
@@ -10,7 +11,7 @@ pub const DEFAULTS_PREFIXES_MAX: usize = 256;
 pub const DEFAULTS_PREFIX_BYTES_MAX: usize = 256;
 
 /// The cluster's current default limits for streams, by key prefix.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct ClusterDefaults {
     /// The revision of the defaults. It grows with each change, and is 0 before the first.
     pub revision: u64,
@@ -18,7 +19,7 @@ pub struct ClusterDefaults {
 }
 
 /// The limits for the streams under one prefix. `None` is no limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct PrefixLimits {
     pub age_ms: Option<u64>,
     pub bytes: Option<u64>,

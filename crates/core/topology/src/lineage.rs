@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use base::{ClusterId, NodeId};
+use borsh::{BorshDeserialize, BorshSerialize};
 
 /// The most former clusters, and the most fences, that a lineage keeps. The oldest are forgotten.
 pub(crate) const KEPT_MAX: usize = 16;
@@ -16,7 +17,7 @@ pub(crate) const KEPT_MAX: usize = 16;
 /// The random id of a fence, which `weir promote --fence` puts on a replaced cluster to stop its writes.
 /// A fence is lifted by this id, so that a later promotion can fence the same cluster again, while a
 /// lifted fence never returns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct FenceId(pub u64);
 
 impl fmt::Display for FenceId {
@@ -27,7 +28,7 @@ impl fmt::Display for FenceId {
 
 /// The clusters from which a cluster descends by promotions, and the fences on it: declarations by other
 /// clusters that it is replaced and must accept no writes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Lineage {
     /// The clusters from which this cluster descends, the oldest first.
     pub former: Vec<FormerCluster>,
@@ -35,20 +36,20 @@ pub struct Lineage {
 }
 
 /// A cluster that one of its nodes has left by being promoted to a new cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct FormerCluster {
     pub id: ClusterId,
     /// The fence that stops writes to the former cluster; `None` after a promotion without a fence, such
     /// as a disaster recovery drill.
     pub fence: Option<FenceId>,
+    /// How many nodes of the former cluster had a vote, including the promoted node if it had one.
+    pub voters_count: u32,
     /// The former cluster's nodes at the time of the promotion, except the promoted node.
     pub nodes: BTreeMap<NodeId, FormerNode>,
-    /// How many nodes of the former cluster had a vote, including the promoted node if it had one.
-    pub voters_count: usize,
 }
 
 /// A node that stayed in the former cluster when another node was promoted to a new cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct FormerNode {
     /// The address at which other nodes connect to this node.
     pub peer: String,
@@ -57,17 +58,17 @@ pub struct FormerNode {
 
 /// The declaration that a cluster is replaced and must accept no more writes, as the replaced cluster
 /// stores it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Fence {
     pub id: FenceId,
     /// The cluster that is replaced.
     pub cluster: ClusterId,
-    pub successor: Successor,
     pub is_lifted: bool,
+    pub successor: Successor,
 }
 
 /// The new cluster that has replaced a fenced cluster, which accepts no more writes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Successor {
     pub cluster: ClusterId,
     /// The node that was promoted to form the new cluster. The next fields are its addresses for

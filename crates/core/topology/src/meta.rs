@@ -8,6 +8,7 @@ use std::sync::Arc;
 use base::planted::{Bug, is_planted};
 use base::sum::crc32c;
 use base::{NodeId, ShardId};
+use borsh::{BorshDeserialize, BorshSerialize};
 
 use crate::defaults::{ClusterDefaults, PrefixLimits};
 use crate::map::ShardMap;
@@ -25,12 +26,12 @@ mod standbys;
 mod write_offs;
 mod zones;
 
-use members::{MemberChange, Nodes, Placement};
+use members::{MemberChange, Nodes, Placement, put_id_or_0, read_id_or_0};
 use refusal::Refusal;
 use splits::{Split, SplitChange};
 
 /// The addresses under which a node is reached.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Addresses {
     /// The address that other nodes connect to.
     pub peer: String,
@@ -41,23 +42,28 @@ pub struct Addresses {
 }
 
 /// A node's membership state: whether it is joining the cluster, active in it, or leaving it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum NodeState {
     /// The node has joined, and gets its share of replicas and leaderships.
     #[default]
-    Active,
+    Active = 1,
     /// The node is taking the place of a lost node.
-    Joining { replaces: NodeId },
+    Joining { replaces: NodeId } = 2,
     /// The node is lost, and another node is taking its place.
-    Leaving { replaced_by: NodeId },
+    Leaving { replaced_by: NodeId } = 3,
     /// The node was replaced or removed. Its id is never used again.
-    Gone,
+    Gone = 4,
     /// The node was admitted and may join with an empty disk. It has never voted.
-    Added,
+    Added = 5,
     /// The node gives up its leaderships, and the replicas that other nodes can take.
-    Draining,
+    Draining = 6,
     /// The node gives up all replicas, to its successor if it has one, and then leaves.
-    Removing { successor: Option<NodeId> },
+    Removing {
+        #[borsh(serialize_with = "put_id_or_0", deserialize_with = "read_id_or_0")]
+        successor: Option<NodeId>,
+    } = 7,
 }
 
 impl NodeState {
@@ -87,10 +93,10 @@ impl NodeState {
 }
 
 /// The meta group's record of one node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Node {
-    pub addresses: Addresses,
     pub state: NodeState,
+    pub addresses: Addresses,
 }
 
 /// The state of the meta group.
@@ -119,7 +125,7 @@ pub struct Meta {
 }
 
 /// The settings that apply to all shards.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct ClusterSettings {
     /// The revision of the settings. It grows with each change, and is 0 while no setting was ever
     /// changed.
@@ -142,43 +148,47 @@ const SETTINGS_MAX: usize = 64;
 const SETTING_NAME_BYTES_MAX: usize = 64;
 
 /// A command in the meta group's log: one change of the cluster's state.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum MetaCommand {
     /// Forms the cluster; does nothing if it is formed already.
-    Form { shards: u16, nodes: BTreeMap<NodeId, Addresses> },
+    Form { shards: u16, nodes: BTreeMap<NodeId, Addresses> } = 1,
     /// Adds a node, under a new id, that takes the place of a lost one.
-    Replace { lost: NodeId, addresses: Addresses },
+    Replace { lost: NodeId, addresses: Addresses } = 2,
     /// Ends the replacement of a lost node: no shard has that node as a member any more.
-    Replaced { lost: NodeId },
+    Replaced { lost: NodeId } = 3,
     /// Changes these settings and leaves the others as they are.
-    Configure { values: BTreeMap<String, u64> },
+    Configure { values: BTreeMap<String, u64> } = 4,
     /// Changes ACL users, provided that the revision of the users is still `based_on`.
-    ChangeUsers { based_on: u64, changes: UserChanges },
+    ChangeUsers { based_on: u64, changes: UserChanges } = 5,
     /// Replaces the key for access tokens, provided that the new one has the next generation.
-    SetTokenKey(TokenKey),
+    SetTokenKey(TokenKey) = 26,
     /// Sets or deletes the default limits for streams with a key prefix, provided that the revision of
     /// the defaults is still `based_on`.
-    ChangeDefaults { based_on: u64, prefix: Vec<u8>, limits: Option<PrefixLimits> },
-    /// Changes the nodes, or where the replicas are.
-    Members(MemberChange),
+    ChangeDefaults { based_on: u64, prefix: Vec<u8>, limits: Option<PrefixLimits> } = 17,
+    /// Changes the nodes, or where the replicas are. It is encoded as the change alone, which has a tag of its own.
+    Members(MemberChange) = 0,
     /// Records a step of a shard's split.
-    Split { number: u64, change: SplitChange },
+    Split { number: u64, change: SplitChange } = 15,
     /// Records an operator's decision that a shard which is stuck on lost blocks of data removes them.
-    WriteOff(WriteOff),
+    WriteOff(WriteOff) = 21,
 }
 
 /// The meta group's reply to a `MetaCommand`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum MetaReply {
-    Done,
+    Done = 1,
     /// The id of the node that was added.
-    Node(NodeId),
+    Node(NodeId) = 2,
     /// The command was refused, for this one-line reason. The reason travels between nodes as text.
-    Refused(String),
+    Refused(String) = 3,
     /// The settings were applied; this is their revision afterwards.
-    Configured(u64),
+    Configured(u64) = 4,
     /// Nothing was done: the state on which the command is based has changed.
-    Outdated,
+    Outdated = 5,
 }
 
 impl From<Refusal> for MetaReply {

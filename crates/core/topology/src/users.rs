@@ -1,6 +1,7 @@
 //! The cluster's ACL users. Their rules are opaque bytes here, which only the crate `acl` interprets, so
 //! that a change to that crate cannot make the meta group's replicas differ.
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -14,17 +15,18 @@ const OVERHEAD_BYTES: usize = 256;
 pub type UserChanges = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// The cluster's current ACL users, as the meta group stores them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Users {
     /// The revision of the set of users. It grows with each change, and is 0 before the first.
     pub revision: u64,
     pub by_name: BTreeMap<Vec<u8>, StoredUser>,
     /// `None` before the first access token. It is kept with the users, so that their leases also cover a revocation.
+    #[borsh(skip)]
     pub token_key: Option<TokenKey>,
 }
 
 /// The key that signs access tokens.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct TokenKey {
     /// 1 for a cluster's first key, and one more for each later one.
     pub generation: u64,
@@ -32,7 +34,7 @@ pub struct TokenKey {
 }
 
 /// Random bytes, which `Debug` leaves out.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct TokenSecret(pub Vec<u8>);
 
 impl fmt::Debug for TokenSecret {
@@ -42,7 +44,7 @@ impl fmt::Debug for TokenSecret {
 }
 
 /// An ACL user as the meta group stores it, with its rules as opaque bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct StoredUser {
     /// The revision at which the user was created. It distinguishes the user from a deleted user of
     /// the same name.

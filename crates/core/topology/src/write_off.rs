@@ -3,13 +3,14 @@
 //! which it takes effect.
 
 use base::ShardId;
+use borsh::{BorshDeserialize, BorshSerialize};
 
 /// The most ranges of lost blocks that one write-off may give up.
 pub const WRITE_OFF_RANGES_MAX: usize = 1024;
 
 /// The decision to give up lost blocks of a shard. Each replica of the shard removes `blocks` right
 /// after applying the log entry at `after_index`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct WriteOff {
     pub shard: ShardId,
     pub after_index: u64,
@@ -18,7 +19,7 @@ pub struct WriteOff {
 
 /// A range of lost blocks of one stream: the stream's number, and the numbers of the first and the last
 /// block. Only the crate `streams` interprets these numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct BlockRange {
     pub stream: u64,
     pub first: u64,

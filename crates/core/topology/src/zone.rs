@@ -1,19 +1,27 @@
 //! The name of a zone: machines that may fail together. Weir only compares these names.
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use std::fmt;
+use std::io;
 use std::str::FromStr;
 
 /// The limit of a label's value in Kubernetes, where most names come from.
 const NAME_BYTES_MAX: usize = 63;
 
 /// The name of a zone, in lower case: `EU-1a` and `eu-1a` must not count as two zones.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, BorshSerialize)]
 pub struct Zone(String);
 
 /// The error for a text that is not a valid name of a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("must be 1 to {NAME_BYTES_MAX} letters, digits, `-`, `.` or `_`")]
 pub struct InvalidZone;
+
+impl BorshDeserialize for Zone {
+    fn deserialize_reader<R: io::Read>(from: &mut R) -> io::Result<Self> {
+        String::deserialize_reader(from)?.parse().map_err(io::Error::other)
+    }
+}
 
 impl Zone {
     pub fn as_str(&self) -> &str {

@@ -102,7 +102,7 @@ async fn check_voters(
             Err(why) => out::note(format!("the old voter node {node} does not answer: {why}")),
         }
     }
-    let majority = majority_of(former.voters_count);
+    let majority = majority_of(former.voters_count as usize);
     if fences && answering.len() < majority && answering.len() + unasked.len() >= majority {
         return Err(CommandError::request(format!(
             "a certificate is refused between this node and {}, so the old cluster may be serving, and is \

@@ -2,24 +2,19 @@
 //! shard moves. At most one transfer runs for each shard and peer. The next chunks are read while a
 //! reply is under way.
 //!
-//! ```text
-//! request  1, number of the request u64, least index of the checkpoint u64
-//!          2, number of the request u64, least index of the checkpoint u64, chunks wanted u8
-//!             body of the first request: the ranges of the blocks that the peer has
-//!          3  the peer is still at work
-//! reply    chunks as body, after request 1 only one; no body after the last chunk
-//! ```
-//! Requests 2 and 3 exist from format 11 on.
+//! The head of a request is a [`RefillRequest`]. The body of the first one has the ranges of the blocks that the peer
+//! has. A reply has chunks as its body, and no body after the last chunk. `Chunks` and `Renew` exist from format 11 on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base::{NodeId, ShardId};
-use bytes::{BufMut, Bytes, BytesMut};
+use borsh::{BorshDeserialize, BorshSerialize};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use replica::machine::Broken;
-use replica::runtime::types::{DecodeError, FieldReader};
+use replica::runtime::types::DecodeError;
 use replica::snapshot::pin_checkpoint;
 use replica::snapshot::ranges::BlockRanges;
 use replica::snapshot::reader::SnapshotReader;
@@ -29,62 +24,38 @@ use tokio::time::Instant;
 
 use crate::group::error::RefillRefusal;
 use crate::group::transfer::{CHUNKS_MAX, hold_while_catching_up};
+use crate::peers::layout::{decode, encode};
 use crate::peers::router::call::{Content, IncomingCall};
-
-const ONE_CHUNK: u8 = 1;
-const CHUNKS: u8 = 2;
-const RENEW: u8 = 3;
 
 /// A peer that sends no request for this long has turned to another peer. An open transfer keeps
 /// the journal and the store from shrinking.
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 
 /// The head of a request. `at_least` is the lowest log index that the checkpoint may have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum RefillRequest {
     OneChunk {
         number: u64,
         at_least: u64,
-    },
+    } = 1,
     Chunks {
         number: u64,
         at_least: u64,
         count: u8,
-    },
+    } = 2,
     /// Keeps the checkpoint transfer open while the receiving peer is still writing chunks.
-    Renew,
+    Renew = 3,
 }
 
 impl RefillRequest {
     pub fn encode(self) -> Bytes {
-        let mut out = BytesMut::new();
-        match self {
-            Self::OneChunk { number, at_least } => {
-                out.put_u8(ONE_CHUNK);
-                out.put_u64_le(number);
-                out.put_u64_le(at_least);
-            }
-            Self::Chunks { number, at_least, count } => {
-                out.put_u8(CHUNKS);
-                out.put_u64_le(number);
-                out.put_u64_le(at_least);
-                out.put_u8(count);
-            }
-            Self::Renew => out.put_u8(RENEW),
-        }
-        out.freeze()
+        encode(self)
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut head = FieldReader::new("refill request", bytes);
-        match head.u8()? {
-            ONE_CHUNK => Ok(Self::OneChunk { number: head.u64()?, at_least: head.u64()? }),
-            CHUNKS => {
-                Ok(Self::Chunks { number: head.u64()?, at_least: head.u64()?, count: head.u8()? })
-            }
-            RENEW => Ok(Self::Renew),
-            _ => Err(head.error("unknown version")),
-        }
+        decode("refill request", bytes)
     }
 }
 

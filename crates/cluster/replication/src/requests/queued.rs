@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use base::NodeId;
+use borsh::{BorshDeserialize, BorshSerialize};
 use replica::runtime::types::RunReply;
 use shard_api::ReplyBounds;
 use streams::command::Stamp;
@@ -89,8 +90,10 @@ impl Asker {
 
 /// The state of a follower's replica, which the follower sends to the leader with its queries. It is
 /// read after those queries arrived from the clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Follower {
+    /// Not encoded: the receiver knows who has sent the read.
+    #[borsh(skip)]
     pub node: NodeId,
     pub term: u64,
     /// The follower offers to answer the queries itself if they need no log entry beyond this index.
@@ -131,12 +134,14 @@ impl ReadReply {
 }
 
 /// Why a request has no replies.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum RequestError {
     /// This node doesn't lead the shard; the given one may. The run was certainly not proposed.
-    NotLeader(Option<NodeId>),
+    NotLeader(Option<NodeId>) = 1,
     /// The run may be in the log.
-    OutcomeUnknown,
+    OutcomeUnknown = 2,
 }
 
 /// The replies to the commands of a run, or why there are none.

@@ -2,8 +2,10 @@
 //! good is decided outside the state machine, by [`plan`](mod@crate::plan).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
 use base::{Feature, Format, NodeId, ShardId, majority_of};
+use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::refusal::{NoMajority, Refusal};
 use super::{Addresses, FORMAT_SETTING, Meta, Node, NodeState, REPLICAS_MAX, REPLICAS_SETTING};
@@ -23,7 +25,7 @@ const REPLICAS_DEFAULT_MIN: usize = 3;
 pub type Nodes = BTreeSet<NodeId>;
 
 /// Where the replicas of a shard are.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Placement {
     /// The revision of this placement. It grows whenever `wanted`, the target set of voters, changes.
     pub revision: u64,
@@ -47,67 +49,79 @@ impl Placement {
 }
 
 /// A change of nodes or placements. Applying the same change twice is harmless.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum MemberChange {
     /// Admits a node under the next free id. With `replaces`, the new node takes the place of that node,
     /// which must not have been declared lost.
     Add {
         node: NodeId,
         addresses: Addresses,
+        #[borsh(serialize_with = "put_id_or_0", deserialize_with = "read_id_or_0")]
         replaces: Option<NodeId>,
-    },
+    } = 6,
     /// Admits a standby, a node with a replica of every shard but no vote, under the next free id.
     AddStandby {
         node: NodeId,
         addresses: Addresses,
-    },
+    } = 22,
     /// Begins a switch of roles: these nodes become the voters, and all others become standbys.
-    Switch(Nodes),
+    Switch(Nodes) = 23,
     /// Ends the switch of roles that turned these standbys into voters: all its moves of replicas are
     /// finished.
-    Switched(Nodes),
+    Switched(Nodes) = 25,
     /// Sets or clears the zone whose nodes are preferred as leaders.
-    LeaderZone(Option<Zone>),
+    LeaderZone(Option<Zone>) = 24,
     /// Makes this id the next free node id. The skipped ids stay unused, for example because their nodes
     /// were set up with a wrong address.
-    SkipTo(NodeId),
+    SkipTo(NodeId) = 16,
     /// A new node has stored its identity. From now on it may vote, and must not lose its data.
-    Joined(NodeId),
-    Drain(NodeId),
-    Undrain(NodeId),
-    Remove(NodeId),
+    Joined(NodeId) = 7,
+    Drain(NodeId) = 8,
+    Undrain(NodeId) = 9,
+    Remove(NodeId) = 10,
     /// Marks a node that is being replaced or removed as gone, once it holds no replica any more.
-    Gone(NodeId),
+    Gone(NodeId) = 11,
     /// A member has come back with an empty data directory. It is lost, and a new id takes its place
     /// at its addresses. Refused while another node is being replaced.
-    Renew(NodeId),
+    Renew(NodeId) = 20,
     /// Sets the number of replicas of each data shard.
-    Replicas(u64),
+    Replicas(u64) = 12,
     /// Begins to move a shard's replicas to the `wanted` nodes, if the shard's placement still has this
     /// revision.
     Move {
         shard: ShardId,
         revision: u64,
         wanted: Nodes,
-    },
+    } = 13,
     /// Ends a move of replicas: the shard has committed the set of voters that this revision of its
     /// placement asks for.
     Moved {
         shard: ShardId,
         revision: u64,
         since: (u64, u64),
-    },
+    } = 14,
     /// A node reports the zone in its configuration.
     SetZone {
         node: NodeId,
         zone: Option<Zone>,
-    },
+    } = 18,
     /// A node reports the addresses in its configuration. The leader has checked that they reach this
     /// node, so they may be addresses that another node used before.
     SetAddresses {
         node: NodeId,
         addresses: Addresses,
-    },
+    } = 19,
+}
+
+/// Encodes a missing node as the id 0, which no node has.
+pub(super) fn put_id_or_0(node: &Option<NodeId>, to: &mut impl io::Write) -> io::Result<()> {
+    node.unwrap_or(NodeId(0)).serialize(to)
+}
+
+pub(super) fn read_id_or_0(from: &mut impl io::Read) -> io::Result<Option<NodeId>> {
+    Ok(Some(NodeId::deserialize_reader(from)?).filter(|node| node.0 != 0))
 }
 
 impl MemberChange {

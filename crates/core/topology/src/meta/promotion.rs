@@ -32,7 +32,8 @@ impl Meta {
         let others = self.peer_addresses().into_iter().filter(|(node, _)| *node != promoted);
         let nodes = others
             .map(|(node, peer)| (node, FormerNode { peer, is_voter: voters.contains(&node) }));
-        FormerCluster { id, fence: None, nodes: nodes.collect(), voters_count: voters.len() }
+        let voters_count = u32::try_from(voters.len()).expect("a group has few voters");
+        FormerCluster { id, fence: None, nodes: nodes.collect(), voters_count }
     }
 
     /// The node with the only copy of some shard, in a cluster that has lost all other nodes and wants

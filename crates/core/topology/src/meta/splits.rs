@@ -3,6 +3,7 @@
 //! meanwhile, and then publishes the new shard map. Only one split is under way at a time.
 
 use base::{ShardId, SlotId};
+use borsh::{BorshDeserialize, BorshSerialize};
 
 use super::Meta;
 use super::members::Placement;
@@ -23,31 +24,35 @@ pub struct Split {
 }
 
 /// The stage that the split of a shard has reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum SplitStage {
     /// The shard's replicas copy the keys of the new shard.
-    Copying,
+    Copying = 1,
     /// The split is being cancelled. It continues only if the shard has already handed its slots to the
     /// new shard.
-    Cancelling,
+    Cancelling = 2,
     /// The shard map has the new shard. The old shard has yet to delete the keys that moved to the new
     /// one.
-    Finishing,
+    Finishing = 3,
 }
 
 /// One step of a split, which the command names by its number. A step may safely be applied twice, or
 /// late.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum SplitChange {
     Begin {
         shard: ShardId,
         cut: SlotId,
-    },
-    Cancel,
+    } = 1,
+    Cancel = 2,
     /// The shard has applied the cut: the log entry that hands its upper slots to the new shard.
-    Cut,
+    Cut = 3,
     /// The shard has applied the end of the split, or its cancellation.
-    Ended,
+    Ended = 4,
 }
 
 impl Meta {

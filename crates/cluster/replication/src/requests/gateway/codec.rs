@@ -5,16 +5,16 @@
 //! queries   count u32, each: length u32, query; then, unless it is 0 and no bounds follow, splits u16;
 //!           then, from format 16, the bounds of each reply: reserved bytes u32, most bytes to read u32 (0: none)
 //! outcome   0, count u32, each: length u32, reply
-//!           | 1 not the leader, then 0 | 1, leader u64
-//!           | 2 lost
+//!           | a `RequestError` in the usual layout
 //! in place of the reply to a command, from format 17:   254 withheld, bytes u64 | 255 lost
 //! collection   incarnation's count u64, its random number u64, sequence number u64, reserved bytes u64
 //!
-//! follower's read   term u64, 0 | 1 + answers up to u64, queries
+//! follower's read   a `Follower` in the usual layout, queries
 //! reply to a read   outcome | 3 delegated, index u64, stamp u64
 //! ```
 
 use base::{Fields, Incarnation, NodeId};
+use borsh::BorshDeserialize;
 use bytes::{BufMut, Bytes};
 use replica::runtime::types::RunReply;
 use shard_api::ReplyBounds;
@@ -23,12 +23,11 @@ use streams::command::Stamp;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 
+use crate::peers::layout::encode;
 use crate::requests::queued::{CollectRequest, Follower, Queries, ReadReply, RequestError};
 
-/// The tags of an outcome.
+/// The tag of an outcome with replies. The others are those of [`RequestError`].
 const REPLIES: u8 = 0;
-const NOT_LEADER: u8 = 1;
-const LOST: u8 = 2;
 
 /// These stand in place of the reply to a command. An encoded reply begins with its version, which is far lower.
 const REPLY_WITHHELD: u8 = 254;
@@ -94,28 +93,21 @@ impl OutcomeItem for RunReply {
 }
 
 pub fn encode_outcome<T: OutcomeItem>(outcome: &Result<Vec<T>, RequestError>) -> Bytes {
-    let mut out = Vec::new();
-    match outcome {
-        Ok(replies) => {
-            // Replies can be megabytes long. A buffer that grew step by step would leave its smaller copies with the
-            // allocator, and no budget counts those.
-            out.reserve(replies.iter().map(T::approximate_bytes).sum());
-            out.put_u8(REPLIES);
-            put_list(&mut out, replies, T::put);
-        }
-        Err(RequestError::NotLeader(None)) => out.put_slice(&[NOT_LEADER, 0]),
-        Err(RequestError::NotLeader(Some(leader))) => {
-            out.put_slice(&[NOT_LEADER, 1]);
-            out.put_u64_le(leader.0);
-        }
-        Err(RequestError::OutcomeUnknown) => out.put_u8(LOST),
-    }
+    let replies = match outcome {
+        Ok(replies) => replies,
+        Err(error) => return encode(error),
+    };
+    // Replies can be megabytes long. A buffer that grew step by step would leave its smaller copies with the
+    // allocator, and no budget counts those.
+    let mut out = Vec::with_capacity(replies.iter().map(T::approximate_bytes).sum());
+    out.put_u8(REPLIES);
+    put_list(&mut out, replies, T::put);
     out.into()
 }
 
 /// An outcome without replies, which is the same for commands and queries.
 pub fn encode_error(error: RequestError) -> Bytes {
-    encode_outcome::<RunReply>(&Err(error))
+    encode(error)
 }
 
 pub(crate) fn decode_outcome<T: OutcomeItem>(
@@ -126,16 +118,7 @@ pub(crate) fn decode_outcome<T: OutcomeItem>(
             (replies, []) => Ok(Ok(replies)),
             _ => Err(Malformed),
         },
-        Some(NOT_LEADER) => match &bytes[1..] {
-            [0] => Ok(Err(RequestError::NotLeader(None))),
-            [1, leader @ ..] => {
-                let leader = leader.try_into().map_err(|_| Malformed)?;
-                Ok(Err(RequestError::NotLeader(Some(NodeId(u64::from_le_bytes(leader))))))
-            }
-            _ => Err(Malformed),
-        },
-        Some(LOST) if bytes.len() == 1 => Ok(Err(RequestError::OutcomeUnknown)),
-        _ => Err(Malformed),
+        _ => borsh::from_slice(&bytes).map(Err).map_err(|_| Malformed),
     }
 }
 
@@ -194,33 +177,21 @@ fn decode_bounds(bytes: &[u8]) -> Result<Vec<ReplyBounds>, Malformed> {
 }
 
 pub(crate) fn encode_follower_read(follower: &Follower, queries: &Queries) -> Bytes {
-    let mut out = Vec::new();
-    out.put_u64_le(follower.term);
-    out.put_u8(u8::from(follower.answers_up_to.is_some()));
-    if let Some(index) = follower.answers_up_to {
-        out.put_u64_le(index);
-    }
+    let mut out = encode(follower).into();
     put_queries(&mut out, queries);
     out.into()
 }
 
 /// Decodes a read request from the follower `node`: the state of its replica, and the queries.
 pub fn decode_follower_read(node: NodeId, bytes: &Bytes) -> Result<(Follower, Queries), Malformed> {
-    let mut fields = Fields::new(bytes, Malformed);
-    let term = fields.u64()?;
-    let answers_up_to = match fields.u8()? {
-        0 => None,
-        1 => Some(fields.u64()?),
-        _ => return Err(Malformed),
-    };
-    Ok((Follower { node, term, answers_up_to }, decode_queries(bytes.slice_ref(fields.rest()))?))
+    let mut rest = &bytes[..];
+    let follower = Follower::deserialize(&mut rest).map_err(|_| Malformed)?;
+    Ok((Follower { node, ..follower }, decode_queries(bytes.slice_ref(rest))?))
 }
 
 pub fn encode_read_reply(reply: Result<ReadReply, RequestError>) -> Bytes {
     match reply {
-        Ok(ReadReply::Delegated { index, stamp }) => {
-            [&[DELEGATED][..], &index.to_le_bytes(), &stamp.now_ms.to_le_bytes()].concat().into()
-        }
+        Ok(ReadReply::Delegated { index, stamp }) => encode((DELEGATED, index, stamp.now_ms)),
         Ok(ReadReply::Replies(replies)) => encode_outcome(&Ok(replies)),
         Err(error) => encode_error(error),
     }
@@ -232,13 +203,8 @@ pub(crate) fn decode_read_reply(
     let Some(rest) = bytes.strip_prefix(&[DELEGATED]) else {
         return Ok(decode_outcome(bytes)?.map(ReadReply::Replies));
     };
-    let mut fields = Fields::new(rest, Malformed);
-    let index = fields.u64()?;
-    let stamp = Stamp { now_ms: fields.u64()? };
-    if !fields.rest().is_empty() {
-        return Err(Malformed);
-    }
-    Ok(Ok(ReadReply::Delegated { index, stamp }))
+    let (index, now_ms) = borsh::from_slice(rest).map_err(|_| Malformed)?;
+    Ok(Ok(ReadReply::Delegated { index, stamp: Stamp { now_ms } }))
 }
 
 fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&T, &mut Vec<u8>)) {

@@ -1,33 +1,29 @@
 //! Messages about waits between a node and a shard's leader, and their encoding. No I/O.
 //!
+//! A message is its version, and then a [`Message`] or a [`WaitReply`] in the [usual layout](crate::peers::layout).
+//! Those with standing reads need format 12, and have tags of their own:
+//!
 //! ```text
-//! update   version u8, 1, epoch u64, first u8, count u32, each: id u64, length u32, query
-//!          | done: count u32, ids u64 | again: count u32, ids u64
-//!          version u8, 3, the same | standing: count u32, ids u64, length u32, batch with a run for each
-//! poll     version u8, 2, epoch u64
-//! reply    version u8, 1, count u32, ids u64 | 2 | 3, 0 | 3, 1, node u64
-//!          version u8, 4, count u32, ids u64, count u32, each: seat u16, number u64, result
+//! update   3, update, ids of the waits, length u32, batch with a run for each
+//! reply    4, hinted ids, count u32, each: seat u16, number u64, result
 //! result   1, length u32, reply | 2 | 3
 //! ```
-//! Update 3 and reply 4 are written only for standing reads, which need format 12.
+
+use std::io;
 
 use base::NodeId;
+use borsh::{BorshDeserialize, BorshSerialize};
 use bytes::{BufMut, Bytes, BytesMut};
 use replica::runtime::types::{DecodeError, FieldReader};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::{Batch, CommandRun, Seat};
 
+use crate::peers::layout::{decode, encode};
 use crate::requests::waits::seats::Ticket;
 
 const VERSION: u8 = 1;
-const UPDATE: u8 = 1;
-const POLL: u8 = 2;
 const UPDATE_WITH_READS: u8 = 3;
-
-const WOKEN: u8 = 1;
-const UNKNOWN: u8 = 2;
-const NOT_LEADER: u8 = 3;
 const WOKEN_WITH_READS: u8 = 4;
 
 const APPLIED: u8 = 1;
@@ -35,36 +31,41 @@ const NOT_PROPOSED: u8 = 2;
 const RESULT_UNKNOWN: u8 = 3;
 
 /// A message from a node to the leader about the waits of its clients.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum Message {
     /// Changes to the node's waits. Answered at once; one is in flight at a time.
-    Update(Update),
+    Update(Update) = 1,
     /// Asks which readers to wake. Answered once there are any, or after a timeout.
-    Poll { epoch: u64 },
+    Poll { epoch: u64 } = 2,
 }
 
 /// Changes to a node's waits.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Update {
     /// The epoch of the sender's waits. The leader forgets waits that were sent under another epoch.
     pub(crate) epoch: u64,
     /// Whether this is the first message of its epoch.
     pub first: bool,
+    #[borsh(serialize_with = "put_waits", deserialize_with = "read_waits")]
     pub add: Vec<(u64, Query)>,
     /// Waits that have ended.
     pub done: Vec<u64>,
     /// Waits of readers that were woken, found nothing and wait again in their old places.
     pub again: Vec<u64>,
     /// The standing reads of waits in `add` and `again`. Each run has a seat and one command.
+    #[borsh(skip)]
     pub standing: Vec<(u64, CommandRun)>,
 }
 
 /// The readers to wake.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Woken {
     /// The ids of the waits whose clients should repeat their read.
     pub(crate) hinted: Vec<u64>,
     /// The results of standing reads. Each read is reported once, unless its epoch ends first.
+    #[borsh(skip)]
     pub reads: Vec<(Ticket, ReadResult)>,
 }
 
@@ -87,127 +88,79 @@ pub enum ReadResult {
 }
 
 /// The leader's reply to a [`Message`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+#[borsh(use_discriminant = true)]
+#[repr(u8)]
 pub enum WaitReply {
     /// In reply to a poll, the readers to wake. In reply to an update, an empty acknowledgement.
-    Woken(Woken),
+    Woken(Woken) = 1,
     /// The leader doesn't know this epoch, or has dropped it: all waits must be sent again.
-    Unknown,
+    Unknown = 2,
     /// This node doesn't lead the shard; the given one may.
-    NotLeader(Option<NodeId>),
+    NotLeader(Option<NodeId>) = 3,
+}
+
+fn put_waits(waits: &[(u64, Query)], to: &mut impl io::Write) -> io::Result<()> {
+    let encoded = waits.iter().map(|(id, query)| (id, Vec::from(query.encode())));
+    Vec::from_iter(encoded).serialize(to)
+}
+
+fn read_waits(from: &mut impl io::Read) -> io::Result<Vec<(u64, Query)>> {
+    let decode = |(id, query): (u64, Vec<u8>)| {
+        Ok((id, Query::decode(&query.into()).map_err(|_| io::ErrorKind::InvalidData)?))
+    };
+    Vec::deserialize_reader(from)?.into_iter().map(decode).collect()
 }
 
 pub(crate) fn encode_message(message: &Message) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u8(VERSION);
     match message {
-        Message::Update(Update { epoch, first, add, done, again, standing }) => {
-            out.put_u8(if standing.is_empty() { UPDATE } else { UPDATE_WITH_READS });
-            out.put_u64_le(*epoch);
-            out.put_u8(u8::from(*first));
-            out.put_u32_le(length(add.len()));
-            for (id, query) in add {
-                out.put_u64_le(*id);
-                put_bytes(&mut out, &query.encode());
-            }
-            put_ids(&mut out, done);
-            put_ids(&mut out, again);
-            if !standing.is_empty() {
-                let (ids, runs): (Vec<u64>, _) = standing.iter().cloned().unzip();
-                put_ids(&mut out, &ids);
-                put_bytes(&mut out, &Batch { runs, ..Batch::default() }.encode());
-            }
+        Message::Update(update) if !update.standing.is_empty() => {
+            let (ids, runs): (Vec<u64>, _) = update.standing.iter().cloned().unzip();
+            let batch = Batch { runs, ..Batch::default() }.encode();
+            encode((VERSION, UPDATE_WITH_READS, update, ids, &batch[..]))
         }
-        Message::Poll { epoch } => {
-            out.put_u8(POLL);
-            out.put_u64_le(*epoch);
-        }
+        _ => encode((VERSION, message)),
     }
-    out.freeze()
 }
 
 pub fn decode_message(bytes: &Bytes) -> Result<Message, DecodeError> {
-    let mut reader = FieldReader::new("wait", bytes);
+    const WHAT: &str = "wait";
+    let mut reader = FieldReader::new(WHAT, bytes);
     reader.version()?;
-    let message = match reader.u8()? {
-        tag @ (UPDATE | UPDATE_WITH_READS) => {
-            let epoch = reader.u64()?;
-            let first = reader.u8()? != 0;
-            let mut add = Vec::new();
-            for _ in 0..reader.u32()? {
-                let id = reader.u64()?;
-                let query = Query::decode(&bytes.slice_ref(reader.bytes()?));
-                add.push((id, query.map_err(|_| reader.error("a malformed query"))?));
-            }
-            let done = ids(&mut reader)?;
-            let again = ids(&mut reader)?;
-            let standing = if tag == UPDATE { Vec::new() } else { standing(&mut reader, bytes)? };
-            Message::Update(Update { epoch, first, add, done, again, standing })
-        }
-        POLL => Message::Poll { epoch: reader.u64()? },
-        _ => return Err(reader.error("unknown tag")),
-    };
-    reader.end()?;
-    Ok(message)
-}
-
-fn standing(
-    reader: &mut FieldReader<'_>,
-    bytes: &Bytes,
-) -> Result<Vec<(u64, CommandRun)>, DecodeError> {
-    let ids = ids(reader)?;
-    let batch = Batch::decode(&bytes.slice_ref(reader.bytes()?));
-    let runs = batch.map_err(|_| reader.error("malformed reads"))?.runs;
+    let [UPDATE_WITH_READS, rest @ ..] = reader.rest() else { return decode(WHAT, reader.rest()) };
+    let (update, ids, batch): (Update, Vec<u64>, Vec<u8>) = decode(WHAT, rest)?;
+    let runs = Batch::decode(&batch.into()).map_err(|_| reader.error("malformed reads"))?.runs;
     let is_standing = |run: &CommandRun| run.origin.seat.is_some() && run.commands.len() == 1;
     if runs.len() != ids.len() || !runs.iter().all(is_standing) {
         return Err(reader.error("a run that is no standing read"));
     }
-    Ok(ids.into_iter().zip(runs).collect())
+    Ok(Message::Update(Update { standing: ids.into_iter().zip(runs).collect(), ..update }))
 }
 
 pub fn encode_reply(answer: &WaitReply) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u8(VERSION);
     match answer {
-        WaitReply::Woken(Woken { hinted, reads }) if reads.is_empty() => {
-            out.put_u8(WOKEN);
-            put_ids(&mut out, hinted);
-        }
-        WaitReply::Woken(Woken { hinted, reads }) => {
-            out.put_u8(WOKEN_WITH_READS);
-            put_ids(&mut out, hinted);
-            out.put_u32_le(length(reads.len()));
+        WaitReply::Woken(Woken { hinted, reads }) if !reads.is_empty() => {
+            let mut out =
+                BytesMut::from(encode((VERSION, WOKEN_WITH_READS, hinted, length(reads.len()))));
             reads.iter().for_each(|(ticket, result)| put_result(&mut out, *ticket, result));
+            out.freeze()
         }
-        WaitReply::Unknown => out.put_u8(UNKNOWN),
-        WaitReply::NotLeader(leader) => {
-            out.put_u8(NOT_LEADER);
-            out.put_u8(u8::from(leader.is_some()));
-            if let Some(NodeId(leader)) = leader {
-                out.put_u64_le(*leader);
-            }
-        }
+        _ => encode((VERSION, answer)),
     }
-    out.freeze()
 }
 
 pub fn decode_reply(bytes: &Bytes) -> Result<WaitReply, DecodeError> {
-    let mut reader = FieldReader::new("reply about waits", bytes);
+    const WHAT: &str = "reply about waits";
+    let mut reader = FieldReader::new(WHAT, bytes);
     reader.version()?;
-    let answer = match reader.u8()? {
-        WOKEN => WaitReply::Woken(Woken { hinted: ids(&mut reader)?, reads: Vec::new() }),
-        WOKEN_WITH_READS => {
-            let hinted = ids(&mut reader)?;
-            let reads = (0..reader.u32()?).map(|_| result(&mut reader, bytes));
-            WaitReply::Woken(Woken { hinted, reads: reads.collect::<Result<_, _>>()? })
-        }
-        UNKNOWN => WaitReply::Unknown,
-        NOT_LEADER if reader.u8()? == 0 => WaitReply::NotLeader(None),
-        NOT_LEADER => WaitReply::NotLeader(Some(NodeId(reader.u64()?))),
-        _ => return Err(reader.error("unknown tag")),
-    };
+    let tagged = reader.rest();
+    if reader.u8()? != WOKEN_WITH_READS {
+        return decode(WHAT, tagged);
+    }
+    let hinted = (0..reader.u32()?).map(|_| reader.u64()).collect::<Result<_, _>>()?;
+    let reads = (0..reader.u32()?).map(|_| result(&mut reader, bytes)).collect::<Result<_, _>>()?;
     reader.end()?;
-    Ok(answer)
+    Ok(WaitReply::Woken(Woken { hinted, reads }))
 }
 
 fn put_result(out: &mut BytesMut, ticket: Ticket, result: &ReadResult) {
@@ -216,7 +169,9 @@ fn put_result(out: &mut BytesMut, ticket: Ticket, result: &ReadResult) {
     match result {
         ReadResult::Applied(reply) => {
             out.put_u8(APPLIED);
-            put_bytes(out, &reply.encode());
+            let reply = reply.encode();
+            out.put_u32_le(length(reply.len()));
+            out.put_slice(&reply);
         }
         ReadResult::NotProposed => out.put_u8(NOT_PROPOSED),
         ReadResult::Unknown => out.put_u8(RESULT_UNKNOWN),
@@ -240,23 +195,8 @@ fn result(
     Ok((ticket, result))
 }
 
-fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
-    out.put_u32_le(length(bytes.len()));
-    out.put_slice(bytes);
-}
-
 fn length(length: usize) -> u32 {
     u32::try_from(length).expect("a message is far below 4 GiB")
-}
-
-fn put_ids(out: &mut BytesMut, ids: &[u64]) {
-    out.put_u32_le(length(ids.len()));
-    ids.iter().for_each(|id| out.put_u64_le(*id));
-}
-
-fn ids(reader: &mut FieldReader<'_>) -> Result<Vec<u64>, DecodeError> {
-    let count = reader.u32()?;
-    (0..count).map(|_| reader.u64()).collect()
 }
 
 #[cfg(test)]
