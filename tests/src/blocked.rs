@@ -3,7 +3,7 @@
 use anyhow::ensure;
 
 use crate::client::Client;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// Waits until this many clients of a node are blocked.

@@ -12,9 +12,9 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
 use crate::cluster::Ports;
-use crate::patience::HANG_LIMIT;
 use crate::program::Program;
 use crate::skips::skip;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// A repository in the server's one bucket.

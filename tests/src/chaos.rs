@@ -21,9 +21,9 @@ pub use injector::PANICKED;
 pub use verdict::{FailoverTimes, Verdict};
 
 use crate::cluster::{Cluster, Options};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::workers::Workers;
-use crate::{patience, wait};
+use crate::{timeouts, wait};
 use checker::history::Op;
 use coverage::Coverage;
 use fault::{Choice, PastFault};
@@ -77,7 +77,7 @@ pub fn run(plan: &Plan, progress: impl Fn(&str)) -> anyhow::Result<Verdict> {
         progress(&format!("SKIPPED: {kind}: {why}"));
     }
     let addresses: Vec<String> = injector.cluster.nodes.iter().map(|node| node.resp()).collect();
-    wait::until("groups to be made", patience::bound(HEAL_WAIT), || {
+    wait::until("groups to be made", timeouts::bound(HEAL_WAIT), || {
         load::make_groups(&addresses[0])
     })?;
     let coverage = Arc::<Coverage>::default();
@@ -92,7 +92,7 @@ pub fn run(plan: &Plan, progress: impl Fn(&str)) -> anyhow::Result<Verdict> {
     let mut ops: Vec<Op> = clients.finish()?.into_iter().flat_map(Load::into_ops).collect();
     let faults = faults?;
     progress("faults are over; reading everything back");
-    injector.cluster.wait_ready(patience::bound(HEAL_WAIT))?;
+    injector.cluster.wait_ready(timeouts::bound(HEAL_WAIT))?;
     for (follower, address) in followers.finish()?.into_iter().zip(&addresses) {
         ops.extend(follower.read_rest(address)?);
     }
@@ -153,7 +153,7 @@ fn inject(
 /// Waits until every node is ready, and reports the reason if that takes long.
 fn heal(cluster: &mut Cluster, progress: &impl Fn(&str)) -> anyhow::Result<()> {
     let mut reported = wait::now();
-    wait::until("every node to be ready", patience::bound(HEAL_WAIT), || {
+    wait::until("every node to be ready", timeouts::bound(HEAL_WAIT), || {
         let Err(why) = cluster.check_ready() else { return Ok(()) };
         if wait::now() - reported >= PROGRESS_EVERY {
             reported = wait::now();

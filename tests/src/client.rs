@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use bytes::BytesMut;
 use resp::{ReplyParser, Value, write_request};
 
-use crate::patience;
+use crate::timeouts;
 
 /// Longer than a node's default request timeout: only a node that is gone doesn't reply in this time.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,7 +31,7 @@ impl Client {
     pub fn open(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(patience::bound(REPLY_TIMEOUT)))?;
+        stream.set_read_timeout(Some(timeouts::bound(REPLY_TIMEOUT)))?;
         Ok(Self { stream, input: BytesMut::new(), parser: ReplyParser::new() })
     }
 
@@ -184,7 +184,7 @@ pub fn texts(reply: &Value) -> Vec<String> {
 /// # Errors
 /// Nothing answers there, or the answer is not HTTP.
 pub fn http_get(address: &str, path: &str) -> io::Result<(u16, String)> {
-    http_get_within(patience::bound(REPLY_TIMEOUT), address, path)
+    http_get_within(timeouts::bound(REPLY_TIMEOUT), address, path)
 }
 
 /// As [`http_get`], for a node that may hang. It gives up so soon that a busy machine can make it fail, so the caller must

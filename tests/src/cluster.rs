@@ -24,7 +24,7 @@ pub use ports::Ports;
 
 use crate::client::{Client, http_probe};
 use crate::machine::proxy::Proxy;
-use crate::patience::{Elections, HANG_LIMIT};
+use crate::timeouts::{Elections, HANG_LIMIT};
 use crate::wait;
 
 /// Offset of the peer port among a node's ports.

@@ -4,7 +4,7 @@ use futures::TryStreamExt;
 use weir_client::{Append, Builder, Client, Entry, EntryId, Range, limits};
 
 use crate::cluster::Cluster;
-use crate::patience;
+use crate::timeouts;
 
 /// Runs a future to its end.
 ///
@@ -19,7 +19,7 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> T {
 pub fn builder<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Builder {
     let builder = Client::builder(addresses);
     // A node's share of the timeout is how long a read waits at a frozen one.
-    if patience::is_strict() { builder } else { builder.timeout(4 * limits::TIMEOUT) }
+    if timeouts::is_strict() { builder } else { builder.timeout(4 * limits::TIMEOUT) }
 }
 
 /// A client of these nodes.

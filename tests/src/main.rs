@@ -42,7 +42,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    tests::patience::begin_campaign();
+    tests::timeouts::begin_campaign();
     let done = match Command::parse() {
         Command::Backup(arguments) => backup::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),

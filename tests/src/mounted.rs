@@ -8,7 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// Size of an image with enough room for any campaign. It is sparse, so only written blocks take space.

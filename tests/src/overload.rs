@@ -19,7 +19,7 @@ pub use table::{Row, Table};
 
 use crate::cluster::{Cluster, Options};
 use crate::grpc::block_on;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use flood::{busy, flood, median, samples, slowest_texts};
 
 /// Memory that a node may use beside its `memory` setting, as documented: threads, buffers of sockets, HTTP/2, sled, and the

@@ -9,8 +9,8 @@ use anyhow::{Context, ensure};
 
 use crate::balancer::Balancer;
 use crate::cluster::Cluster;
-use crate::patience::HANG_LIMIT;
 use crate::program::Program;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// The rest of nginx's configuration. Without temporary files, a download goes at its client's pace.

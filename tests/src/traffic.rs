@@ -13,9 +13,9 @@ use weir_client::Error::{Unavailable, Unknown};
 
 use crate::cluster::{Login, Node};
 use crate::grpc::{block_on, numbered, read_numbered};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::workers::Workers;
-use crate::{patience, wait};
+use crate::{timeouts, wait};
 
 /// The pause between two appends of a producer. It leaves the processors to the nodes.
 fn pace() -> Duration {
@@ -130,7 +130,7 @@ impl Producer {
                 Some(client) => match client.append(numbered(&self.stream, number)).await {
                     // Without a reason, the error is a closed connection and not the node's reply.
                     Err(Unknown(detail)) if detail.reason.is_empty() => false,
-                    Err(Unknown(_) | Unavailable(_)) if !patience::is_strict() => false,
+                    Err(Unknown(_) | Unavailable(_)) if !timeouts::is_strict() => false,
                     appended => appended.map(|_| true)?,
                 },
             };
@@ -156,7 +156,7 @@ impl Producer {
             return Ok(false);
         };
         let Some(error) = reply.as_error() else { return Ok(true) };
-        if patience::is_delay(error) && !patience::is_strict() {
+        if timeouts::is_delay(error) && !timeouts::is_strict() {
             return Ok(false);
         }
         let ["MOVED", _, address] = error.split(' ').collect::<Vec<_>>()[..] else {

@@ -120,7 +120,7 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
-    use crate::patience::HANG_LIMIT;
+    use crate::timeouts::HANG_LIMIT;
 
     /// Asks for the name of each node that it reaches.
     struct Asks(mpsc::Sender<String>);

@@ -15,9 +15,9 @@ use resp::{Value, write_request};
 
 use crate::client::Client;
 use crate::cluster::{Cluster, Node};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::workers::{Work, Workers};
-use crate::{patience, wait};
+use crate::{timeouts, wait};
 
 /// Streams of a round, on different shards.
 pub const STREAMS: usize = 4;
@@ -71,7 +71,7 @@ impl Default for Plan {
             writers: 4,
             sizes: Sizes::UpTo(SMALL_BYTES_MAX),
             pipeline_max: 4,
-            pause: Duration::from_millis(if patience::is_strict() { 5 } else { 20 }),
+            pause: Duration::from_millis(if timeouts::is_strict() { 5 } else { 20 }),
         }
     }
 }
@@ -216,9 +216,9 @@ pub fn read_all(
     address: &str,
     round: u64,
     sizes: impl Into<Sizes>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Vec<Vec<ReadEntry>>> {
-    let end = wait::now() + patience;
+    let end = wait::now() + timeout;
     let sizes = sizes.into();
     let mut client = Client::open(address)?;
     let mut read = |stream| loop {
@@ -352,7 +352,7 @@ pub fn check_no_errors(ops: &[Op]) -> Result<()> {
         |op: &&Op| matches!(&op.what, OpKind::Add { outcome, .. } if !outcome.is_done());
     let failed: Vec<&Op> = ops.iter().filter(has_failed).collect();
     let count = failed.len();
-    ensure!(count == 0 || !patience::is_strict(), "{count} appends failed: {:?}", failed[0]);
+    ensure!(count == 0 || !timeouts::is_strict(), "{count} appends failed: {:?}", failed[0]);
     Ok(())
 }
 

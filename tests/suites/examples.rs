@@ -7,9 +7,9 @@ use std::process::{Command, Stdio};
 
 use tests::client::http_get;
 use tests::cluster::{Cluster, Options};
-use tests::patience::{HANG_LIMIT, bound};
 use tests::program::Program;
 use tests::shell::clients_dir;
+use tests::timeouts::{HANG_LIMIT, bound};
 use tests::wait;
 
 fn cluster() -> Cluster {

@@ -11,8 +11,8 @@ import { differenceOf, put, valueAt } from "./values";
 
 /** The only field of a payload whose members are all null, since an entry needs one. */
 const EMPTY = "weir-empty";
-const STORY = ["weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason"];
-const HIDDEN = new Set([EMPTY, "traceparent", "tracestate", ...STORY]);
+const METADATA = ["weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason"];
+const HIDDEN = new Set([EMPTY, "traceparent", "tracestate", ...METADATA]);
 
 /** Refuses data that would not read back equal. */
 export function encode<Input, Output>(schema: Schema<Input, Output>, input: Input): Record<string, Buffer> {

@@ -6,7 +6,7 @@ use super::load::{GROUP, GROUPED, Load, THINNED, entries_of, ids_of, key};
 use super::{CLIENTS, STREAMS};
 use crate::client::Client;
 use crate::cluster::Cluster;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use checker::history::{Final, Group, Op, Pending, ReadEntry, Stream};
 use checker::replies::{group_of, pending_of};
 

@@ -17,7 +17,7 @@ use crate::machine::disk::Disk;
 use crate::machine::namespaces::Namespaces;
 use crate::machine::proxy::{Direction, Proxy, Rule};
 use crate::machine::syscalls::{self, Injected};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// Size of a node's disk: enough for an hour.
@@ -323,7 +323,7 @@ impl Injector {
         let pid = node.pid().unwrap_or_default();
         let ended = if fault.action == Action::FailSync {
             let injected = Injected::fail_sync(pid)?;
-            let code = node.wait_end(crate::patience::bound(END_WAIT));
+            let code = node.wait_end(crate::timeouts::bound(END_WAIT));
             drop(injected);
             Some(code?)
         } else {

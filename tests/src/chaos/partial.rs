@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Environment, Node, Options};
 use crate::machine::namespaces::Namespaces;
 use crate::machine::slow::slow_down;
 use crate::machine::syscalls::Injected;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// How long a fault may interrupt the service.

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use anyhow::Context;
 
 use crate::cargo;
-use crate::patience::{self, Elections};
+use crate::timeouts::{self, Elections};
 
 /// The path of `weir`: `WEIR_TEST_BINARY`, or else what cargo builds from this tree.
 ///
@@ -27,7 +27,7 @@ pub fn weir() -> anyhow::Result<PathBuf> {
 /// It cannot be built.
 pub fn weir_command() -> anyhow::Result<Command> {
     let mut command = Command::new(weir()?);
-    command.envs(patience::variables(Elections::of_this_run()));
+    command.envs(timeouts::variables(Elections::of_this_run()));
     Ok(command)
 }
 

@@ -14,7 +14,7 @@ use super::node::Node;
 use super::ports::Ports;
 use super::{edit, with_small_ballast};
 use crate::client::Client;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// The most nodes that a deployment gets, removed ones included.

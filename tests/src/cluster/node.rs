@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use super::binary::weir;
 use super::{Environment, PEER, supervised};
 use crate::client::{Client, http_probe};
-use crate::patience::{self, Elections, HANG_LIMIT};
+use crate::timeouts::{self, Elections, HANG_LIMIT};
 use crate::wait;
 
 /// A node, running or not.
@@ -104,10 +104,10 @@ impl Node {
                 command
             }
         };
-        command.envs(patience::variables(self.elections));
+        command.envs(timeouts::variables(self.elections));
         // A variable would override the test's own choice.
         if std::fs::read_to_string(&self.file)?.contains("\nrequest_timeout_ms") {
-            command.env_remove(patience::REQUEST_TIMEOUT);
+            command.env_remove(timeouts::REQUEST_TIMEOUT);
         }
         let child = command
             .args(["server", "--config"])

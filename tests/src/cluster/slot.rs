@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use base::{Disk, RealDisk};
 
 use crate::lock::Lock;
-use crate::{patience, wait};
+use crate::{timeouts, wait};
 
 /// How many tests with clusters run at once. They mostly wait, but more only slow each other down.
 /// `.config/nextest.toml` starts as many.
@@ -34,7 +34,7 @@ pub(super) struct Slot {
 impl Slot {
     /// Waits for a free slot, unless this thread has one.
     pub(super) fn take() -> anyhow::Result<Self> {
-        if patience::is_campaign() {
+        if timeouts::is_campaign() {
             return Ok(Self { _lock: None });
         }
         let lock = match TAKEN.with_borrow(Weak::upgrade) {

@@ -9,7 +9,7 @@ use anyhow::anyhow;
 
 use crate::balancer::Balancer;
 use crate::cluster::{Cluster, Node};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// Seconds that a program works against each node, and while the leader is killed.

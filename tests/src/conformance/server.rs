@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::cluster::Ports;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// Kind of reference server.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::chaos::PANICKED;
 use crate::cluster::{Cluster, Node, Options};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 use crate::writers::{self, Plan, Writers, WrongBytes};
 use anyhow::{Context, Result, bail, ensure};
@@ -305,7 +305,7 @@ impl OnlineTest {
         let log_start = node.log_text().len();
         node.start()?;
         let outcome =
-            self.decided(VICTIM, log_start, crate::patience::bound(DECIDE_WAIT), Some(case))?;
+            self.decided(VICTIM, log_start, crate::timeouts::bound(DECIDE_WAIT), Some(case))?;
         match outcome {
             Outcome::Harmless | Outcome::Repaired => {
                 self.same(VICTIM, FIRST_ROUND, &self.first)?;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow};
 
 use super::{is_root, run};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 /// Limit of writes per second to a device, for all processes. Only version 1 of control groups has it. Version 2 limits

@@ -7,7 +7,7 @@ use anyhow::{Context, anyhow};
 
 use super::{is_root, run};
 use crate::lock::Lock;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 
 /// Last byte of the addresses: nodes from 1 up, gates for proxies from here up, then the bridge.
 const GATES: usize = 100;

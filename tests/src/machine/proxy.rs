@@ -234,7 +234,7 @@ fn read(mut from: TcpStream, chunks: &SyncSender<Chunk>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::patience::HANG_LIMIT;
+    use crate::timeouts::HANG_LIMIT;
 
     /// A connection through a proxy to an echo server.
     fn echo() -> (Proxy, TcpStream) {

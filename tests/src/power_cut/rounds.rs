@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::cluster::{Cluster, Options, edit};
 use crate::mounted::{Mounted, ROOMY_BYTES, Skipped};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 use crate::writers::{self, Plan, Writers};
 use anyhow::{Context, Result, ensure};

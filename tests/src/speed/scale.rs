@@ -14,7 +14,7 @@ use super::{Measured, Plan, Side, Table, tell};
 use crate::cluster::{Cluster, Environment, Options};
 use crate::figures::median;
 use crate::grpc::{self, block_on};
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 const STREAMS: usize = 64;

@@ -13,7 +13,7 @@ use super::table::ms;
 use super::{Measured, Plan, Side, Table, tell};
 use crate::blocked::check_blocked;
 use crate::client::Client;
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 
 const STREAM: &str = "weir-wake";

@@ -10,8 +10,8 @@ use resp::write_request;
 use tests::blocked::check_blocked;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
-use tests::{patience, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{timeouts, wait};
 
 fn send(client: &mut Client, line: &str) {
     let mut bytes = BytesMut::new();
@@ -132,7 +132,7 @@ fn a_blocked_reader_claims_the_entries_of_a_dead_consumer_once_they_are_idle() {
     let took = wait::now() - began;
     assert!(reply.contains("'1-1'"), "{reply}");
     assert!(took > Duration::from_millis(500), "the entry was not idle yet after {took:?}");
-    assert!(took < patience::bound(Duration::from_secs(15)), "it was woken after {took:?}");
+    assert!(took < timeouts::bound(Duration::from_secs(15)), "it was woken after {took:?}");
 }
 
 #[test]

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use tests::cluster::{Cluster, Options, run};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::writers::{self, Plan, Writers};
-use tests::{patience, test_size};
+use tests::{test_size, timeouts};
 
 /// The nodes' default request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ fn check(cluster: &mut Cluster, writers: Writers, slowest: Duration) {
     let ops = writers.finish_and_check(cluster, HANG_LIMIT).unwrap();
     writers::check_no_errors(&ops).unwrap();
     let took = ops.iter().map(|op| op.ret - op.call).max().unwrap();
-    assert!(took < patience::bound(slowest), "the slowest append took {took:?}");
+    assert!(took < timeouts::bound(slowest), "the slowest append took {took:?}");
 }
 
 #[test]

@@ -11,9 +11,9 @@ use resp::Value;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::grpc::{self, block_on};
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use tests::{patience, test_size, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{test_size, timeouts, wait};
 
 const ENTRIES: usize = 200;
 /// Each of these entries makes its worker fail.
@@ -97,18 +97,18 @@ fn every_entry_is_handled_and_poison_ends_in_the_dead_letter_stream() {
     let handled: BTreeSet<usize> =
         workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect();
     let dead = client.ask("XRANGE {jobs}:dead - +");
-    let mut stories = BTreeMap::new();
+    let mut reasons = BTreeMap::new();
     for entry in dead.as_items().unwrap() {
         let fields = entry.as_items().unwrap()[1].as_items().unwrap();
         let fields: Vec<&str> = fields.iter().map(|text| text.as_text().unwrap()).collect();
         assert_eq!(fields[2..4], ["weir-stream", "jobs"]);
         assert_eq!(fields[10..], ["weir-deliveries", "3", "weir-reason", "max-deliveries"]);
         let value: usize = fields[1].parse().unwrap();
-        assert!(stories.insert(value, fields[9].to_owned()).is_none(), "{value} is there twice");
+        assert!(reasons.insert(value, fields[9].to_owned()).is_none(), "{value} is there twice");
     }
     for value in 0..ENTRIES {
-        let fate = (handled.contains(&value), stories.contains_key(&value));
-        match (value % POISON_EVERY == 0, patience::is_strict()) {
+        let fate = (handled.contains(&value), reasons.contains_key(&value));
+        match (value % POISON_EVERY == 0, timeouts::is_strict()) {
             (true, _) => assert_eq!(fate, (false, true), "{value}: {dead}"),
             (false, true) => assert_eq!(fate, (true, false), "{value}: {dead}"),
             // Three pauses of the machine make a dead letter of a good entry.
@@ -132,7 +132,7 @@ fn a_blocked_reader_wakes_up_when_an_entry_falls_due() {
     let found = entries(&reader.ask("XREADGROUP GROUP g b BLOCK 0 STREAMS jobs >"));
     let took = wait::now() - began;
     assert_eq!(found.len(), 1);
-    let expected = Duration::from_millis(500)..patience::bound(Duration::from_secs(15));
+    let expected = Duration::from_millis(500)..timeouts::bound(Duration::from_secs(15));
     assert!(expected.contains(&took), "{took:?}");
 }
 

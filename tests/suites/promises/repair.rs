@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::ensure;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 /// Together more than the nodes keep of their journals, so that the node needs checkpoints of its peers.

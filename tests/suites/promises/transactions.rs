@@ -9,7 +9,7 @@ use anyhow::{Context, anyhow, ensure};
 use resp::Value;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 const JOBS: usize = 60;

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use tests::cluster::{Cluster, weir};
-use tests::patience::{self, Elections};
+use tests::timeouts::{self, Elections};
 
 /// Begins the comment that has the words of a reply.
 pub(crate) const REPLY_MARK: &str = "# → ";
@@ -25,7 +25,7 @@ pub(crate) fn run_command(line: &str, cluster: &Cluster) {
     shell.args(["-c", &format!("{functions}; {line}")]);
     shell.env("PORT", port).env("WEIR_NODE", cluster.nodes[0].grpc());
     shell.env("WEIR_PROGRAM", weir().unwrap());
-    shell.envs(patience::variables(Elections::of_this_run()));
+    shell.envs(timeouts::variables(Elections::of_this_run()));
     let output = shell.output().unwrap();
     assert!(output.status.success(), "{line}: {output:?}");
 

@@ -9,9 +9,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Options, edit};
 use tests::conformance::{Kind, Server};
-use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use crate::commands::{REPLY_MARK, is_as_printed, run_command};

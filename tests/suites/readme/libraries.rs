@@ -15,8 +15,8 @@ use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
 use tests::program::Program;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use crate::installed::{self, has_libraries};

@@ -22,10 +22,10 @@ use resp::Value;
 use rustix::process::{Pid, Signal, kill_process};
 use tests::client::Client;
 use tests::cluster::{Cluster, Node, Options, run};
-use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
-use tests::{patience, skips, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{skips, timeouts, wait};
 
 /// The orders that the tutorial appends before the producers begin: a mug and a lamp.
 const TUTORIAL_ORDERS: usize = 2;
@@ -267,7 +267,7 @@ fn pause_at_work(producer: &Program) {
     wait::until_with_pause(Duration::from_millis(1), "the producer", HANG_LIMIT, has_begun)
         .unwrap();
     kill_process(Pid::from_child(&producer.child), Signal::STOP).unwrap();
-    assert!(appended() < ORDERS || !patience::is_strict(), "too fast: {}", producer.output());
+    assert!(appended() < ORDERS || !timeouts::is_strict(), "too fast: {}", producer.output());
 }
 
 /// How often the stream has each of the producers' orders.

@@ -7,8 +7,8 @@ use anyhow::anyhow;
 use tests::cluster::{Cluster, Deployment, Login, Node, Options};
 use tests::grpc::block_on;
 use tests::machine::proxy::{Direction, Rule};
-use tests::patience::HANG_LIMIT;
-use tests::{patience, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{timeouts, wait};
 use weir_client::Append;
 
 use crate::installed::has_libraries;
@@ -62,7 +62,7 @@ fn survive(nodes: &[Node], login: Login, variables: &[(&str, String)], fault: im
     let mut shop = Shop { login, nodes: addresses[1..].to_vec(), item: 10 };
     shop.feed(&workers, HANG_LIMIT);
     fault();
-    shop.feed(&workers, patience::bound(GOES_ON_WITHIN));
+    shop.feed(&workers, timeouts::bound(GOES_ON_WITHIN));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{anyhow, ensure};
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use crate::installed::{self, has_libraries};
@@ -136,9 +136,9 @@ fn workers_of_both_protocols_handle_every_entry_though_the_leader_and_two_of_the
         assert!(shop.poison.remove(field("item")), "no poison, or there twice: {letter}");
         assert_eq!((field("weir-stream"), field("weir-group")), ("orders", "billing"));
         assert!(workers.contains_key(field("weir-consumer")), "{letter}");
-        let story = (field("weir-reason"), field("weir-deliveries"));
+        let metadata = (field("weir-reason"), field("weir-deliveries"));
         assert!(
-            matches!(story, ("rejected: the item is no number", _) | ("max-deliveries", "5")),
+            matches!(metadata, ("rejected: the item is no number", _) | ("max-deliveries", "5")),
             "{letter}"
         );
     }

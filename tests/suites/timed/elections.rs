@@ -8,7 +8,7 @@ use tests::client::Client as RespClient;
 use tests::cluster::{Cluster, Options, edit};
 use tests::grpc::{block_on, client, numbered};
 use tests::machine::proxy::Rule;
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 use tokio::time::timeout;
 use weir_client::{Client, ConsumerOptions, EntryId, Policy, Position};

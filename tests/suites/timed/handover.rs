@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use tests::cluster::{Cluster, Options};
 use tests::machine::syscalls::{self, Injected};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::writers::{Plan, Writers};
 use tests::{skips, wait};
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use tests::cluster::{Cluster, Node, Options};
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
+use tests::timeouts::HANG_LIMIT;
 use tests::writers::{self, Plan, Writers};
 use tests::{test_size, wait};
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::Context;
 use tests::conformance::clients::cluster_port;
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use crate::{one_node, three_nodes};

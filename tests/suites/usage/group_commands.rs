@@ -4,8 +4,8 @@ use anyhow::Context;
 use serde_json::{Value, json};
 use tests::client::http_get;
 use tests::cluster::Cluster;
-use tests::patience::HANG_LIMIT;
 use tests::shell::{printed, refused};
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use crate::one_node;

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use futures::{StreamExt, TryStreamExt};
 use tests::cluster::Cluster;
 use tests::grpc::{block_on, client, numbered};
-use tests::patience::{self, HANG_LIMIT};
+use tests::timeouts::{self, HANG_LIMIT};
 use tokio::sync::{mpsc, watch};
 use weir_client::{
     Client, Conditions, Consumer, ConsumerGroup, ConsumerOptions, Delivery, EntryId, Error,
@@ -180,7 +180,7 @@ fn a_worker_extends_running_handlers_and_waits_for_them_at_shutdown() {
                 }
                 before = now;
             }
-            if patience::is_strict() {
+            if timeouts::is_strict() {
                 // The worker has credit left, so it would get an overdue entry.
                 assert!(tokio::time::timeout(ack_wait * 3 / 2, started.recv()).await.is_err());
             }

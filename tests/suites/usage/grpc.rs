@@ -2,7 +2,7 @@
 
 use futures::{StreamExt, TryStreamExt};
 use tests::grpc::{block_on, client, numbered, read_numbered};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tonic::Code;
 use weir_client::{Append, EntryId, Error};
 use weir_proto::v1::{self, groups_client::GroupsClient, streams_client::StreamsClient};

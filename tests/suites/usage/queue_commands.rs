@@ -3,8 +3,8 @@
 use base::{Clock, SystemClock};
 use serde_json::json;
 use tests::cluster::Cluster;
-use tests::patience::HANG_LIMIT;
 use tests::shell::{printed, refused};
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use crate::group_commands::{json_of, words};

@@ -16,8 +16,8 @@ _Schema = dict[str, Any]
 
 # The only field of a payload whose members are all null, since an entry needs one.
 _EMPTY = "weir-empty"
-_STORY = ("weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason")
-_HIDDEN = {name.encode() for name in (_EMPTY, "traceparent", "tracestate", *_STORY)}
+_METADATA = ("weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason")
+_HIDDEN = {name.encode() for name in (_EMPTY, "traceparent", "tracestate", *_METADATA)}
 
 # What JSON gives for each type of JSON Schema.
 _TYPES: dict[str, set[type]] = {

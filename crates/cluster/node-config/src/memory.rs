@@ -67,10 +67,10 @@ pub(crate) fn machine_bytes() -> u64 {
 fn limit_in(root: &Path, groups: &str) -> Option<u64> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let is_first_version = controllers.split(',').any(|it| it == "memory");
+        let is_cgroup_v1 = controllers.split(',').any(|it| it == "memory");
         let of_group = |group: &Path| match controllers {
-            "" => limit_of_second_version(&root.join(group)),
-            _ if is_first_version => limit_of_first_version(&root.join("memory").join(group)),
+            "" => cgroup_v2_limit(&root.join(group)),
+            _ if is_cgroup_v1 => cgroup_v1_limit(&root.join("memory").join(group)),
             _ => None,
         };
         Path::new(path.trim_start_matches('/')).ancestors().filter_map(of_group).min()
@@ -79,7 +79,7 @@ fn limit_in(root: &Path, groups: &str) -> Option<u64> {
 }
 
 /// Above `memory.high`, the kernel throttles a process so hard that its peers take it for dead.
-fn limit_of_second_version(group: &Path) -> Option<u64> {
+fn cgroup_v2_limit(group: &Path) -> Option<u64> {
     ["memory.max", "memory.high"]
         .into_iter()
         .filter_map(|file| number_in(&group.join(file), ""))
@@ -87,7 +87,7 @@ fn limit_of_second_version(group: &Path) -> Option<u64> {
 }
 
 /// The statistics also show the limit of an ancestor that a container can't see.
-fn limit_of_first_version(group: &Path) -> Option<u64> {
+fn cgroup_v1_limit(group: &Path) -> Option<u64> {
     let own = number_in(&group.join("memory.limit_in_bytes"), "");
     own.into_iter().chain(number_in(&group.join("memory.stat"), "hierarchical_memory_limit ")).min()
 }

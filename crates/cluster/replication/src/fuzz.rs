@@ -18,7 +18,7 @@ use replica::term_history::TermHistory;
 use streams::command::{Command, ShardCommand};
 use streams::query::Query;
 use streams::reply::Reply;
-use streams::{CommandRun, Origin, Seat};
+use streams::{CommandRun, Origin, ReadSession};
 use topology::lineage::{Fence, FenceId, FormerCluster, FormerNode, Lineage, Successor};
 use topology::{Addresses, MemberChange, Meta, MetaCommand, MetaReply};
 
@@ -158,7 +158,7 @@ fn messages_of_terms(meta: &SnapshotMeta) -> Vec<(u8, Bytes)> {
 
 /// A standing read, and its result.
 fn messages_of_waits() -> Vec<(u8, Bytes)> {
-    let origin = Origin { seat: Some(Seat(2)), ..Origin::default() };
+    let origin = Origin { read_session: Some(ReadSession(2)), ..Origin::default() };
     let run = CommandRun { origin, commands: vec![Command::Void], ..CommandRun::default() };
     let standing = Update { standing: vec![(3, run)], ..Update::default() };
     let nil = Reply::<streams::reply::Entry>::Nil.encode();

@@ -3,8 +3,8 @@
 
 pub(crate) mod batching;
 pub mod clock;
+mod grace_period;
 pub(crate) mod layout;
 pub mod memory;
-mod patience;
 pub mod router;
 pub(crate) mod wire;

@@ -93,8 +93,11 @@ fn whole_path() {
     const COMMANDS: u64 = 50;
     let mut state = new_state();
     let none = NoBlocks;
-    let origin =
-        Origin { node: NodeId(1), seat: None, incarnation: Incarnation { count: 1, random: 7 } };
+    let origin = Origin {
+        node: NodeId(1),
+        read_session: None,
+        incarnation: Incarnation { count: 1, random: 7 },
+    };
     let mut first = streams::SEQUENCE_FIRST;
     let mut encoding = Duration::ZERO;
     let mut applying = Duration::ZERO;

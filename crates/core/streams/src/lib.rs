@@ -41,7 +41,7 @@ pub use api::dialect::{Call, Dialect};
 pub use api::key::KeyType;
 pub use api::reply_memory::ReplyMemory;
 pub use api::rules::{Behaviour, Rules};
-pub use api::session::{Admit, NotAdmitted, Origin, SEQUENCE_FIRST, Seat, SessionId};
+pub use api::session::{Admit, NotAdmitted, Origin, ReadSession, SEQUENCE_FIRST, SessionId};
 pub use api::settings::{ShardSettings, ValueLimits};
 pub use api::texts::Texts;
 pub use api::{
@@ -49,7 +49,7 @@ pub use api::{
     limits, list, long_range, lost, memory, policy, query, quotas, reply, restore, restriction,
     schedule, scripting, split, string,
 };
-pub use commands::story::ReadStory;
+pub use commands::letter_metadata::DeadLetterMetadata;
 pub use data::blocks::block::{Block, Blocks, NoBlocks};
 pub use data::blocks::index_page::IndexPage;
 pub use data::groups::offer::Offer;
@@ -63,7 +63,7 @@ pub use encoding::batch::{Batch, CommandRun};
 pub use machine::admission::{Headroom, Verdict};
 pub use machine::apply::{Applied, CommandLimits};
 pub use machine::blocked_reads::{Deliverable, Undelivered};
-pub use machine::command_reads::{CommandOutlook, Unapplied};
+pub use machine::command_reads::{ForecastContext, Unapplied};
 pub use machine::defaults::DefaultsDue;
 pub use machine::fetch_forecast::{FetchForecast, Need, Stretch};
 pub use machine::places::{BlockOfReply, Places};

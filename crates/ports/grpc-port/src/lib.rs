@@ -25,7 +25,6 @@ mod heartbeat;
 mod joining;
 pub mod limits;
 mod list;
-mod lobby;
 mod memory;
 mod newcomers;
 mod options;
@@ -38,6 +37,7 @@ mod splits;
 mod streams;
 mod tokens;
 mod tonic_errors;
+mod unenrolled;
 mod users;
 mod waiting;
 
@@ -60,10 +60,10 @@ use weir_proto::v1;
 use cluster::ClusterService;
 use cut_off::CutOff;
 pub use groups::GroupsService;
-pub use lobby::NOT_ENROLLED;
-pub use lobby::serve_lobby;
 pub use options::Options;
 pub use streams::StreamsService;
+pub use unenrolled::NOT_ENROLLED;
+pub use unenrolled::serve_unenrolled;
 
 /// Why gRPC could not be served.
 #[derive(Debug, thiserror::Error)]

@@ -16,7 +16,7 @@ use serde_json::{Error, Result};
 
 use super::EMPTY;
 
-/// The fields that are not part of a payload: those of a trace, and a dead letter's story.
+/// The fields that are not part of a payload: those of a trace, and a dead letter's metadata.
 const HIDDEN: [&str; 9] = [
     EMPTY,
     "traceparent",

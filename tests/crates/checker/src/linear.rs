@@ -26,7 +26,7 @@ const WINDOW_OPS_MAX: usize = 20_000;
 const WINDOW_OPS: usize = 2_000;
 
 /// Time limit for searching one window.
-const PATIENCE: Duration = Duration::from_secs(60);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How much of a history was searched.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -290,5 +290,5 @@ fn search(state: State, window: &[Call]) -> CheckResult {
     history.extend(
         calls.map(|(at, one)| operation(at + 1, nanos(one.call), nanos(one.ret), one.step)),
     );
-    check_operations_timeout(&history, PATIENCE)
+    check_operations_timeout(&history, SEARCH_TIMEOUT)
 }

@@ -92,7 +92,7 @@ impl Cluster {
 
     fn options_of(&self, id: NodeId) -> shards::Options {
         let defaults = shards::Options::default();
-        let patience = if id.0 <= self.options.patient_nodes { 3 } else { 1 };
+        let factor = if id.0 <= self.options.patient_nodes { 3 } else { 1 };
         shards::Options {
             node: id,
             zone: self.options.zone_of(id),
@@ -116,7 +116,7 @@ impl Cluster {
             checkpoint_dirty_bytes: self.options.checkpoint_bytes,
             archive: self.archive_of(id),
             reads: self.options.reads,
-            election: (patience * defaults.election.0, patience * defaults.election.1),
+            election: (factor * defaults.election.0, factor * defaults.election.1),
             ..defaults
         }
     }

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::patience::HANG_LIMIT;
+use crate::timeouts::HANG_LIMIT;
 use crate::wait;
 use crate::writers::{self, WrongBytes};
 use anyhow::{Context, Result, bail, ensure};

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use tests::cluster::{Cluster, Options, edit, run};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 
 fn prepared() -> Cluster {
     Cluster::prepare(&Options::default()).unwrap()

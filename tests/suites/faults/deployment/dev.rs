@@ -13,8 +13,8 @@ use tests::chaos::{self, Kind, Plan};
 use tests::client::Client;
 use tests::cluster::{Options, Ports, weir_command};
 use tests::grpc::{self, block_on};
-use tests::patience::HANG_LIMIT;
-use tests::{patience, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{timeouts, wait};
 
 pub(crate) struct Dev {
     child: Child,
@@ -197,7 +197,7 @@ fn commands_at_a_port_of_another_protocol_fail_at_once_and_name_the_right_port()
             let expected = format!("weir: {address} is the {name} port; gRPC is {grpc_port}\n");
             assert_eq!((code, error), (Some(1), expected));
             // Without the check the command would retry until its timeout.
-            assert!(took < patience::bound(Duration::from_secs(12)), "{command:?} took {took:?}");
+            assert!(took < timeouts::bound(Duration::from_secs(12)), "{command:?} took {took:?}");
         }
     }
     let (_, error, _) = refused(&["status", "--node", &format!("http://{grpc}")]);

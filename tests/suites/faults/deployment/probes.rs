@@ -7,8 +7,8 @@ use anyhow::ensure;
 use tests::client::http_get;
 use tests::cluster::{Cluster, Environment, Node, Options, run};
 use tests::machine::proxy::Rule;
-use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait::{until, until_true};
 
 fn health(node: &Node, args: &[&str]) -> Output {

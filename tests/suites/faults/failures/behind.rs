@@ -7,8 +7,8 @@ use anyhow::{Context, ensure};
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::machine::proxy::Rule;
-use tests::patience::{self, Elections, HANG_LIMIT};
 use tests::shell::printed;
+use tests::timeouts::{self, Elections, HANG_LIMIT};
 use tests::writers::{self, Plan, Sizes, Writers};
 use tests::{test_size, wait};
 
@@ -250,7 +250,7 @@ fn a_follower_that_was_away_for_long_catches_up_while_writes_go_on() {
         "away for {} entries, ready after {back:.1?} and {meanwhile} more entries",
         before / entry_bytes
     );
-    assert!(meanwhile > 0 || !patience::is_strict(), "writes did not go on");
+    assert!(meanwhile > 0 || !timeouts::is_strict(), "writes did not go on");
     load.wait_more(&cluster, entry_bytes);
     load.check(&mut cluster);
 }

@@ -7,8 +7,8 @@ use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Environment, Options};
 use tests::machine::namespaces::Namespaces;
 use tests::machine::proxy::{Proxy, Rule};
-use tests::patience::{self, Elections, HANG_LIMIT};
 use tests::skips::skip;
+use tests::timeouts::{self, Elections, HANG_LIMIT};
 use tests::wait;
 
 /// One-way latency between two nodes.
@@ -16,7 +16,7 @@ const FAR: Duration = Duration::from_millis(60);
 
 /// The time in which a node notices that it has lost its majority, or a peer.
 fn noticed_within() -> Duration {
-    patience::bound(Duration::from_secs(20))
+    timeouts::bound(Duration::from_secs(20))
 }
 
 fn append(client: &mut Client, stream: usize) {
@@ -187,7 +187,7 @@ fn large_entries_are_replicated_and_read_over_narrow_links() {
     for read in ["XRANGE s0 - + COUNT 2", "XREADGROUP GROUP g c COUNT 2 STREAMS s0 >"] {
         assert!(other.text(read).len() > 3_000_000, "{read}: {}", cluster.describe());
     }
-    for node in cluster.nodes.iter().filter(|_| patience::is_strict()) {
+    for node in cluster.nodes.iter().filter(|_| timeouts::is_strict()) {
         let log = node.log_text();
         assert!(!log.contains("up=false") && !log.contains("commits stall"), "{log}");
     }

@@ -10,7 +10,7 @@ use journal::guard::DataLock;
 use serde_json::Value;
 use tests::cluster::{Cluster, Deployment, Options, run, weir_command};
 use tests::machine::proxy::{Proxy, Rule};
-use tests::patience::{Elections, HANG_LIMIT};
+use tests::timeouts::{Elections, HANG_LIMIT};
 use tests::wait;
 
 /// So long that a command which waits for it has hung.

@@ -9,12 +9,12 @@ use std::time::Duration;
 use anyhow::ensure;
 use tests::cluster::{Cluster, Environment, Node, Options};
 use tests::machine::syscalls;
-use tests::patience::HANG_LIMIT;
-use tests::{patience, skips, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{skips, timeouts, wait};
 
 /// The sum of a node's own limits with this configuration, and some room.
 fn stop_limit() -> Duration {
-    patience::bound(Duration::from_secs(45))
+    timeouts::bound(Duration::from_secs(45))
 }
 
 /// Requests time out after 5 s, and a shard writes a checkpoint early.

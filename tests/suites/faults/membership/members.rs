@@ -8,7 +8,7 @@ mod zones;
 
 use anyhow::ensure;
 use tests::cluster::Deployment;
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::traffic::Traffic;
 use tests::wait;
 

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use serde_json::Value;
 use tests::client::http_get;
 use tests::cluster::{Deployment, Node};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 use weir_client::{Append, Error};
 

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, anyhow};
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
 use tests::shell::{printed, refused};
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 #[test]

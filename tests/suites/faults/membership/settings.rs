@@ -2,7 +2,7 @@
 
 use anyhow::anyhow;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 /// Waits until every node shows this value of a setting.

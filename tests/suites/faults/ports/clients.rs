@@ -9,7 +9,7 @@ use anyhow::ensure;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::conformance::clients::{cluster_port, through_a_death};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 #[test]

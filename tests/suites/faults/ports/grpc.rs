@@ -12,9 +12,9 @@ use anyhow::{Context, ensure};
 use futures::StreamExt;
 use tests::cluster::{Cluster, Deployment, Node, Options};
 use tests::grpc::{block_on, client, connect, numbered, read_numbered};
-use tests::patience::HANG_LIMIT;
 use tests::shell::clients_dir;
-use tests::{patience, skips, test_size, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{skips, test_size, timeouts, wait};
 use weir_client::{Client, ConsumerOptions, EntryId, Error, Policy, Position, Settled};
 use weir_proto::v1;
 use weir_proto::v1::streams_client::StreamsClient;
@@ -76,8 +76,8 @@ impl Load {
             let stored = found.binary_search_by_key(&number, |it| it.1).ok().map(|at| found[at].0);
             match result {
                 Ok(id) => assert_eq!(stored, Some(id), "{stream}: append {number}"),
-                Err(Error::Unavailable(_)) if !patience::is_strict() => assert_eq!(stored, None),
-                Err(Error::Unknown(_)) if !patience::is_strict() => {}
+                Err(Error::Unavailable(_)) if !timeouts::is_strict() => assert_eq!(stored, None),
+                Err(Error::Unknown(_)) if !timeouts::is_strict() => {}
                 Err(error) => panic!("{stream}: append {number}: {error}"),
             }
         }
@@ -160,7 +160,7 @@ fn a_write_without_a_majority_fails_in_time_and_certainly_never_happens() {
     match &error {
         Error::Unavailable(detail) => assert_eq!(detail.reason, "NO_LEADER"),
         // The node's reply was late. The server's unit tests have this rule on simulated time.
-        Error::Unknown(_) if !patience::is_strict() => {}
+        Error::Unknown(_) if !timeouts::is_strict() => {}
         error => panic!("{error:?}"),
     }
     cluster.start_all().unwrap();

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options, edit, run};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 /// Settings of the outside ports, with offsets among a node's ten ports that are otherwise unused.

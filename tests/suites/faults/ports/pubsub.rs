@@ -1,7 +1,7 @@
 //! PUBSUB while a node is silent.
 
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 
 #[test]
 fn pubsub_leaves_out_a_silent_node_only_when_that_counts_as_disconnected() {

@@ -9,7 +9,7 @@ use resp::Value;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::conformance::{Kind, Server};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::{shell, skips, wait};
 
 /// Sends EVAL. `arguments` begins with the number of keys.

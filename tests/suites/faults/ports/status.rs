@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use tests::client::http_get;
 use tests::cluster::{Cluster, Node, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 #[test]

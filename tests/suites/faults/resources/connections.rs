@@ -9,9 +9,9 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
 use tests::machine::descriptors;
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
-use tests::{patience, skips, test_size, wait};
+use tests::timeouts::HANG_LIMIT;
+use tests::{skips, test_size, timeouts, wait};
 
 /// Descriptors beside those of the connections: of the node's files and links, and of this program.
 const DESCRIPTORS_ROOM: u64 = 1_500;
@@ -70,7 +70,7 @@ fn idle_connections_cost_little_memory_and_do_not_slow_down_others() {
         "{connections} idle connections: {each} bytes each; an append takes {alone:?} without them, {beside:?} beside them"
     );
     assert!(each <= BYTES_EACH_MAX, "{each} bytes for each connection");
-    assert!(beside <= patience::bound(MEDIAN_MAX), "an append took {beside:?}");
+    assert!(beside <= timeouts::bound(MEDIAN_MAX), "an append took {beside:?}");
 
     let clients = active.text("INFO clients");
     assert!(clients.contains(&format!("connected_clients:{}\\r", connections + 1)), "{clients}");

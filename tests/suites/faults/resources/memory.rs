@@ -6,8 +6,8 @@ use anyhow::ensure;
 use resp::Value;
 use tests::client::{Client, texts};
 use tests::cluster::{Cluster, Options, edit};
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
+use tests::timeouts::HANG_LIMIT;
 
 /// The most rounds of [`fill`]. The limits of the tests are reached far sooner.
 const ROUNDS_MAX: u64 = 20_000;

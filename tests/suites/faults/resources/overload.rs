@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use tests::cluster::{Cluster, Options};
 use tests::overload::{Plan, RECOVERED_AFTER, REQUEST_TIMEOUT, run};
-use tests::{patience, test_size};
+use tests::{test_size, timeouts};
 
 #[test]
 fn an_overloaded_cluster_keeps_its_memory_limit_and_refuses_only_with_busy() {
@@ -27,7 +27,7 @@ fn an_overloaded_cluster_keeps_its_memory_limit_and_refuses_only_with_busy() {
     assert!(table.answers > 0, "no request was answered");
     let mut rows: Vec<_> = (1..=3).map(|node| format!("node {node}: resident memory")).collect();
     rows.push("replicas equal at the end".to_owned());
-    if patience::is_strict() {
+    if timeouts::is_strict() {
         rows.push("longest answer, -BUSY included".to_owned());
         rows.push("other refusals, broken connections".to_owned());
     }

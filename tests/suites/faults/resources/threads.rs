@@ -2,8 +2,8 @@
 
 use tests::blocked::until_blocked;
 use tests::cluster::{Cluster, Environment, Node, Options};
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
+use tests::timeouts::HANG_LIMIT;
 use tests::writers::{Plan, Writers};
 
 /// With two threads the main one is among them, with three it is not, and with five the links have their own.

@@ -9,7 +9,7 @@ use base::RealDisk;
 use journal::guard::load_witness;
 use tests::client::{Client, http_get};
 use tests::cluster::{Deployment, Node};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 const KEYS: usize = 40;

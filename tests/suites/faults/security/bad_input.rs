@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 
 /// A node that takes entries up to 64 KiB.
 fn small_entries() -> Cluster {

@@ -11,7 +11,7 @@ use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Deployment, Login, Options};
 use tests::conformance::{Kind, Server};
 use tests::grpc::{block_on, numbered};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::{skips, test_size, wait};
 use weir_client::{Error, Policy, Position};
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, ensure};
 use tests::cluster::{Cluster, Node, Options, edit, run, weir_command};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 fn add(cluster: &Cluster, index: usize, key: &str) {

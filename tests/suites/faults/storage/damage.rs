@@ -16,7 +16,7 @@ fn a_damaged_file_is_found_and_never_answers_wrong_bytes() {
         ])
         .args(["--starts", test_size::of("2", "10"), "--helix", test_size::of("1", "3")])
         .env("WEIR_TEST_BINARY", tests::cluster::weir().unwrap())
-        .env(tests::patience::AS_TEST, "1")
+        .env(tests::timeouts::AS_TEST, "1")
         .output()
         .unwrap();
     let text = String::from_utf8_lossy(&output.stdout);

@@ -9,7 +9,7 @@ use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Options, run};
 use tests::machine::syscalls;
 use tests::mounted::Mounted;
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::{skips, wait};
 
 /// Room for the ballast, some segments, and a little more.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use anyhow::ensure;
 use base::{Entropy, SeededEntropy};
 use tests::cluster::{Cluster, Options, run};
-use tests::patience::HANG_LIMIT;
 use tests::shell::{printed, refused};
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 const ENTRIES: u64 = 400;

@@ -13,7 +13,7 @@ fn power_cut(arguments: &[&str], done: &str) {
         .args(arguments)
         .env("WEIR_TRIALS", env!("CARGO_BIN_EXE_trials"))
         .env("WEIR_TEST_BINARY", tests::cluster::weir().expect("weir is built"))
-        .env(tests::patience::AS_TEST, "1")
+        .env(tests::timeouts::AS_TEST, "1")
         .output()
         .expect("the script runs");
     let text = String::from_utf8_lossy(&output.stdout);

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use tests::client::Client;
 use tests::cluster::Deployment;
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait::until_true;
 
 fn client(deployment: &Deployment, index: usize) -> Client {

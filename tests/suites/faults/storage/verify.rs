@@ -7,7 +7,7 @@ use anyhow::ensure;
 use base::{RealDisk, ShardId};
 use journal::guard::load_witness;
 use tests::cluster::{Cluster, Options, run};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 /// Reported for a store whose newest checkpoints are missing. sled treats a damaged end of its log as never written, so a

@@ -10,8 +10,8 @@ use anyhow::{Context, ensure};
 use base::{Entropy, SeededEntropy};
 use tests::client::texts;
 use tests::cluster::{Cluster, Options, edit, run};
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
+use tests::timeouts::HANG_LIMIT;
 use tests::{test_size, wait};
 
 use crate::versions::released::{SECOND, Stored};

@@ -6,9 +6,9 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 use tests::client::http_get;
 use tests::cluster::{Deployment, Options, edit};
-use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::{clients_dir, printed};
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use super::{Scene, assert_success, said};

@@ -12,8 +12,8 @@ use std::time::Duration;
 use base::{Entropy, SeededEntropy};
 use tests::cluster::{Cluster, Options, weir};
 use tests::machine::proxy::{Accidents, Proxy, Rule};
-use tests::patience::HANG_LIMIT;
 use tests::program::Program;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use super::{assert_success, source};

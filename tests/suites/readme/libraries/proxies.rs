@@ -6,10 +6,10 @@ mod long {
     use std::time::Duration;
 
     use tests::cluster::{Cluster, Environment, Options, Ports};
-    use tests::patience::{HANG_LIMIT, bound};
     use tests::program::Program;
     use tests::proxies::{Kind, ManualProxy, blocks_of_manual};
     use tests::shell::clients_dir;
+    use tests::timeouts::{HANG_LIMIT, bound};
     use tests::wait;
 
     use super::super::{Scene, said};

@@ -71,7 +71,7 @@ fn open_with(store: Arc<dyn Store>, dir: &Path, cache_bytes: usize) -> Process {
 }
 
 fn origin() -> Origin {
-    Origin { node: NodeId(1), seat: None, incarnation: Incarnation { count: 1, random: 1 } }
+    Origin { node: NodeId(1), read_session: None, incarnation: Incarnation { count: 1, random: 1 } }
 }
 
 fn run(first: u64, commands: Vec<Command>) -> CommandRun {

@@ -16,7 +16,7 @@ use crate::group::shard::{RaftGroup, Times};
 use crate::peers::router::Router;
 
 /// A log entry that takes long to apply delays elections by at most this many leases.
-const PATIENCE_LEASES_MAX: u32 = 8;
+const GRACE_LEASES_MAX: u32 = 8;
 
 /// Runs until the group ends.
 pub async fn run(group: RaftGroup, router: Arc<Router>, times: Times) {
@@ -43,12 +43,12 @@ async fn step(
     times: Times,
 ) -> Result<Duration, Fatal<TypeConfig>> {
     let lease = times.election.1;
-    let patience_for = |apply: Duration| {
-        (apply > times.election.0).then(|| (lease + apply).min(PATIENCE_LEASES_MAX * lease))
+    let grace_for = |apply: Duration| {
+        (apply > times.election.0).then(|| (lease + apply).min(GRACE_LEASES_MAX * lease))
     };
     // The other replicas may apply the same log entry after this one, and more slowly.
-    if let Some(patience) = patience_for(2 * group.replica.take_longest_apply()) {
-        router.patience.extend(patience);
+    if let Some(grace) = grace_for(2 * group.replica.take_longest_apply()) {
+        router.grace_period.extend(grace);
     }
 
     if group.leads() {
@@ -62,10 +62,10 @@ async fn step(
     let half_timeout = times.election.0 / 2;
     let silence = group.leader_contact().await?.map(|contact| contact.silence);
     if let Some(silence) = silence.filter(|silence| *silence >= half_timeout)
-        && let Some(patience) =
-            patience_for(group.replica.unapplied_time(group.metrics().last_log_index.unwrap_or(0)))
+        && let Some(grace) =
+            grace_for(group.replica.unapplied_time(group.metrics().last_log_index.unwrap_or(0)))
     {
-        router.patience.extend(patience.saturating_sub(silence));
+        router.grace_period.extend(grace.saturating_sub(silence));
     }
     let may_campaign = || {
         Instant::now() >= group.quiet_until

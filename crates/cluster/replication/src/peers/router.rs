@@ -31,7 +31,7 @@ use transport::{
 };
 
 use crate::peers::batching::Batching;
-use crate::peers::patience::Patience;
+use crate::peers::grace_period::GracePeriod;
 use crate::peers::router::call::{CallError, Content, Method, send_with_retries};
 use crate::peers::router::fence::FenceGate;
 use crate::peers::router::host::Host;
@@ -86,7 +86,7 @@ pub struct Router {
     pub reports: watch::Sender<BTreeMap<NodeId, Report>>,
     /// Notified when the shards that this node leads may have changed, so a new report is due.
     pub report_outdated: Notify,
-    pub(crate) patience: Patience,
+    pub(crate) grace_period: GracePeriod,
     health: health::HealthState,
     /// Changes when a peer is found to be [gone](Peer::is_gone).
     pub(crate) gone: watch::Sender<()>,
@@ -127,7 +127,7 @@ impl Router {
             peers: Mutex::default(),
             reports: watch::Sender::default(),
             report_outdated: Notify::new(),
-            patience: Patience::default(),
+            grace_period: GracePeriod::default(),
             health: health::HealthState::default(),
             gone: watch::Sender::default(),
             reported: Mutex::default(),

@@ -18,7 +18,7 @@ use crate::group::typed::DataGroup;
 
 /// How long the shard's commands wait for a peer's copy when damage is first met. A repair takes less
 /// than a second.
-const PATIENCE: Duration = Duration::from_secs(2);
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Time between two attempts to read the block meanwhile.
 const RETRY: Duration = Duration::from_millis(100);
@@ -32,7 +32,7 @@ pub struct BlockCheck {
     /// The effects of each log entry that is proposed but not yet applied, oldest first.
     in_flight: VecDeque<Unapplied>,
     /// `None` while the shard has no known damage.
-    patient_until: Option<Instant>,
+    waits_until: Option<Instant>,
 }
 
 /// The position of a client's request within a log entry.
@@ -55,7 +55,7 @@ impl Place {
 
 impl BlockCheck {
     pub fn new(group: DataGroup, archive: Arc<Archive>, format: InUse) -> Self {
-        Self { group, archive, format, in_flight: VecDeque::new(), patient_until: None }
+        Self { group, archive, format, in_flight: VecDeque::new(), waits_until: None }
     }
 
     /// Replaces each command that needs a lost block by [`Command::Damaged`]. Every log entry must
@@ -93,7 +93,7 @@ impl BlockCheck {
     /// for the checks of later log entries.
     fn check(&mut self, batch: &Batch, damaged: BTreeSet<StreamNumber>) -> (Vec<Place>, Unapplied) {
         if damaged.is_empty() {
-            self.patient_until = None;
+            self.waits_until = None;
         }
         let mut earlier = Unapplied::default();
         self.in_flight.iter().for_each(|entry| earlier.add(entry));
@@ -127,7 +127,7 @@ impl BlockCheck {
     }
 
     fn may_wait(&mut self) -> bool {
-        let until = *self.patient_until.get_or_insert_with(|| Instant::now() + PATIENCE);
+        let until = *self.waits_until.get_or_insert_with(|| Instant::now() + FETCH_WAIT_MAX);
         Instant::now() < until && self.group.voters().len() > 1
     }
 

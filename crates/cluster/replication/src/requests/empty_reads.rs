@@ -147,8 +147,8 @@ impl EmptyReads {
     /// missing (all below `before` are present), or if the run was applied before: its replies are
     /// kept.
     fn empty_replies(&self, run: &CommandRun, before: u64) -> Option<Vec<Reply<Entry>>> {
-        // The number of a seat must be used up in the log: another leader may still propose it.
-        if !self.format.has(Feature::SkippedNumbers) || run.origin.seat.is_some() {
+        // The number of a read session must be used up in the log: another leader may still propose it.
+        if !self.format.has(Feature::SkippedNumbers) || run.origin.read_session.is_some() {
             return None;
         }
         let reads = run.commands.iter().map(|command| match command {

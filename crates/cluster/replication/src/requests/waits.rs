@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! client ── subscriptions ── node ══ message ══ leader ── server ── proposer
-//!           task, timers     seats              registry  replica, timers
+//!           task, timers     read sessions      registry  replica, timers
 //! ```
 //!
 //! A wait, as its node sees it:
@@ -22,7 +22,7 @@
 //! * A *hint* says that a read is worth repeating. The client then reads like any other, so a lost or
 //!   repeated hint neither loses nor duplicates stream entries.
 //! * A *standing read* is a group read that the node has handed to the leader in advance, under a
-//!   sequence number of a [seat](seats). The leader proposes it, if possible in the log entry of the
+//!   sequence number of a [read session](read_sessions). The leader proposes it, if possible in the log entry of the
 //!   append. The number makes it take effect at most once, and keeps its reply for a node that has
 //!   missed it.
 //!
@@ -35,7 +35,7 @@ mod leader;
 pub mod message;
 mod node;
 mod own_replica;
+mod read_sessions;
 mod registry;
-mod seats;
 pub mod server;
 pub mod subscriptions;

@@ -57,7 +57,11 @@ pub(super) struct GatewayStarter {
 impl GatewayStarter {
     pub(super) fn new(parts: &CommonParts, identity: Identity) -> Self {
         Self {
-            origin: Origin { node: identity.node, seat: None, incarnation: identity.incarnation },
+            origin: Origin {
+                node: identity.node,
+                read_session: None,
+                incarnation: identity.incarnation,
+            },
             router: parts.router.clone(),
             routing: parts.routing.clone(),
             budget: parts.budget.clone(),

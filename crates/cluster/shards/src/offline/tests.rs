@@ -63,7 +63,7 @@ fn directory(node: u64, commands: Vec<(u64, Command)>, committed: u64) -> TempDi
     let nodes = (1..=3).map(|id| (NodeId(id), Addresses::default())).collect();
     let form = (1, MetaCommand::Form { shards: 1, nodes }.encode().into());
     let proposal = |(first, (term, command))| {
-        let origin = Origin { node: NodeId(1), seat: None, incarnation: INCARNATION };
+        let origin = Origin { node: NodeId(1), read_session: None, incarnation: INCARNATION };
         let commands = vec![command];
         let run = CommandRun {
             origin,

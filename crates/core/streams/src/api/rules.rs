@@ -31,9 +31,9 @@ pub enum Behaviour {
     LastDeliveryAlone,
     /// An entry for which no retry follows is given up without a delay.
     GiveUpWithoutDelay,
-    /// A dead letter has only one story (the fields that record its origin and cause). A new story replaces any
+    /// A dead letter has its metadata (the fields that record its origin and cause) only once. New metadata replaces any
     /// that the entry already has.
-    SingleStory,
+    ReplacedMetadata,
     /// A redrive deletes a dead letter only if its entry will be delivered.
     SafeRedrives,
     /// Groups count the entries that were removed before they handled them.
@@ -149,7 +149,7 @@ impl Behaviour {
             Self::PolicyOnEveryPath
             | Self::LastDeliveryAlone
             | Self::GiveUpWithoutDelay
-            | Self::SingleStory
+            | Self::ReplacedMetadata
             | Self::SafeRedrives
             | Self::CountedLosses
             | Self::AgeOfSingleEntries

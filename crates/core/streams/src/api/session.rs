@@ -13,7 +13,7 @@ pub struct Origin {
     pub node: NodeId,
     /// Set for a standing read (a read that waits at the leader), which is numbered separately from the
     /// gateway's other commands.
-    pub seat: Option<Seat>,
+    pub read_session: Option<ReadSession>,
     pub incarnation: Incarnation,
 }
 
@@ -21,19 +21,19 @@ pub struct Origin {
 /// read may wait at the leader indefinitely, so in the gateway's main series it would hold up all later
 /// commands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Seat(pub u16);
+pub struct ReadSession(pub u16);
 
-/// Names the session of a gateway or of one of its seats, in all incarnations.
+/// Names the main session of a gateway, or one of its read sessions, in all incarnations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SessionId {
     pub node: NodeId,
-    pub seat: Option<Seat>,
+    pub read_session: Option<ReadSession>,
 }
 
 impl Origin {
     /// The session that assigns sequence numbers to this origin's commands.
     pub fn session(&self) -> SessionId {
-        SessionId { node: self.node, seat: self.seat }
+        SessionId { node: self.node, read_session: self.read_session }
     }
 }
 

@@ -1,5 +1,5 @@
 //! Dead letters: entries that a group gave up move to another stream of the same shard, each with
-//! its [`Story`].
+//! its [`NewMetadata`].
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
@@ -17,7 +17,7 @@ use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
 
 use super::context::ApplyContext;
-use super::story::Story;
+use super::letter_metadata::NewMetadata;
 
 /// Why a group gave up an entry and made it a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl ApplyContext<'_> {
                 break;
             }
             let Some(own) = stream.fields(self.blocks, entry.id)? else { continue };
-            let story = Story {
+            let metadata = NewMetadata {
                 stream: key,
                 id: entry.id,
                 group: name,
@@ -88,7 +88,7 @@ impl ApplyContext<'_> {
                 deliveries: entry.deliveries,
                 reason: &entry.explanation(group),
             };
-            let fields = story.behind(&own, self.state.rules);
+            let fields = metadata.behind(&own, self.state.rules);
             let add = Add { key: dead.clone(), fields, ..Add::default() };
             self.expire_key(&add.key);
             let added = if is_planted(Bug::GivenUpLost) { Ok(Reply::Nil) } else { self.add(&add) };

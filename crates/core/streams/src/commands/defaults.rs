@@ -18,7 +18,7 @@ use crate::shard::dirty;
 use crate::shard::state::State;
 
 use super::context::{ApplyContext, Outcome};
-use super::story::ReadStory;
+use super::letter_metadata::DeadLetterMetadata;
 
 /// The longest interval between checks of an idle stream that is kept only because its dead letters still
 /// exist. The dead letters are in another stream, so their removal does not trigger a check.
@@ -138,6 +138,6 @@ impl Stream {
             return Ok(true);
         }
         let fields = self.fields(blocks, newest)?;
-        Ok(fields.is_some_and(|fields| ReadStory::of(&fields).is_some()))
+        Ok(fields.is_some_and(|fields| DeadLetterMetadata::of(&fields).is_some()))
     }
 }

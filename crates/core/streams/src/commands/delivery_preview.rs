@@ -1,4 +1,4 @@
-//! Predicts what a whole group read would do, without changing anything: it asks the [`Prospect`] of each of
+//! Predicts what a whole group read would do, without changing anything: it asks the [`ReaderView`] of each of
 //! its streams. The leader uses that to answer empty reads without a log entry.
 
 use std::ops::Bound;
@@ -13,7 +13,7 @@ use crate::api::policy::Fate;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::ConsumerNumber;
-use crate::data::groups::prospect::Prospect;
+use crate::data::groups::reader_view::ReaderView;
 use crate::shard::view::View;
 
 impl<'a> View<'a> {
@@ -21,9 +21,9 @@ impl<'a> View<'a> {
         self.find_stream(key)?.groups.get(name)
     }
 
-    pub(crate) fn prospect(self, key: &[u8], name: &[u8]) -> Option<Prospect<'a>> {
+    pub(crate) fn reader_view(self, key: &[u8], name: &[u8]) -> Option<ReaderView<'a>> {
         let stream = self.find_stream(key)?;
-        Some(Prospect::new(stream, stream.groups.get(name)?, self.rules(), self.now_ms()))
+        Some(ReaderView::new(stream, stream.groups.get(name)?, self.rules(), self.now_ms()))
     }
 }
 
@@ -71,7 +71,7 @@ fn first_fate(view: View<'_>, key: &[u8], read: &ReadGroup, from: ReadFrom) -> O
     let rules = view.rules();
     match from {
         ReadFrom::New => {
-            let all = view.prospect(key, &read.group)?.of(read).pending().take(scans_max(0));
+            let all = view.reader_view(key, &read.group)?.of(read).pending().take(scans_max(0));
             let is_delivered = |id| !is_ahead(group, rules, id) && !group.needs_turn(rules, id);
             let mut fates = all.filter(|(id, _)| is_delivered(*id)).map(|(_, fate)| fate);
             fates.find(|fate| *fate != Fate::GiveUp)
@@ -129,5 +129,5 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
 /// The earliest time at which the read has work to do in any stream that it names with `>`.
 pub(crate) fn ready_ms(view: View<'_>, read: &ReadGroup) -> Option<u64> {
     let new = read.streams.iter().filter(|(_, from)| *from == ReadFrom::New);
-    new.filter_map(|(key, _)| view.prospect(key, &read.group)?.of(read).next_ms()).min()
+    new.filter_map(|(key, _)| view.reader_view(key, &read.group)?.of(read).next_ms()).min()
 }

@@ -21,7 +21,7 @@ use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::groups::offer::Offer;
 use crate::data::groups::pending::{ConsumerNumber, Ownership, Pending};
-use crate::data::groups::prospect::Prospect;
+use crate::data::groups::reader_view::ReaderView;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::reading::resp_size;
@@ -197,8 +197,8 @@ struct ReadingConsumer<'a> {
 }
 
 impl ReadingConsumer<'_> {
-    fn prospect(&self) -> Prospect<'_> {
-        Prospect::new(self.stream, self.group, self.rules, self.now_ms)
+    fn reader_view(&self) -> ReaderView<'_> {
+        ReaderView::new(self.stream, self.group, self.rules, self.now_ms)
     }
 
     /// Which deliveries the group allows this read now. With `is_round`, excludes those that must be alone in a
@@ -212,7 +212,7 @@ impl ReadingConsumer<'_> {
     /// a round after each such delivery.
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
         let mut delivered = Vec::new();
-        if self.group.meta.owes_round && self.prospect().has_new() {
+        if self.group.meta.owes_round && self.reader_view().has_new() {
             delivered = self.deliver_offered(read, true)?;
         }
         if delivered.is_empty() {

@@ -20,7 +20,7 @@ use crate::data::reading::range::RangeRead;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
-use super::story::ReadStory;
+use super::letter_metadata::DeadLetterMetadata;
 
 /// The stream and the group whose dead letters to redrive; `None` is all.
 type Only<'a> = Option<&'a (Bytes, Bytes)>;
@@ -42,9 +42,9 @@ impl Missing {
 enum Found {
     /// No entry, or the dead letter of a group that isn't to be redriven.
     Nothing,
-    /// An entry that is not a dead letter: it has no valid `Story` fields.
+    /// An entry that is not a dead letter: it has no valid metadata.
     Other,
-    DeadLetter(ReadStory),
+    DeadLetter(DeadLetterMetadata),
 }
 
 impl ApplyContext<'_> {
@@ -99,7 +99,7 @@ impl ApplyContext<'_> {
                 continue;
             };
             if self.group_of(&origin).is_some_and(|group| group.meta.policy.is_none()) {
-                let ReadStory { stream: key, group, .. } = origin;
+                let DeadLetterMetadata { stream: key, group, .. } = origin;
                 return Err(Refusal::RedriveNeedsPolicy { key, group }.into());
             }
         }
@@ -115,7 +115,7 @@ impl ApplyContext<'_> {
     ) -> Result<Found, Fault> {
         let Some(dead) = self.state.find_stream(key) else { return Ok(Found::Nothing) };
         let Some(fields) = dead.fields(self.blocks, id)? else { return Ok(Found::Nothing) };
-        let Some(origin) = ReadStory::read(&fields, self.state.rules) else {
+        let Some(origin) = DeadLetterMetadata::read(&fields, self.state.rules) else {
             return Ok(Found::Other);
         };
         if only.is_some_and(|(stream, group)| *stream != origin.stream || *group != origin.group) {
@@ -126,7 +126,7 @@ impl ApplyContext<'_> {
         Ok(Found::DeadLetter(origin))
     }
 
-    fn group_of(&self, origin: &ReadStory) -> Option<&Group> {
+    fn group_of(&self, origin: &DeadLetterMetadata) -> Option<&Group> {
         self.state.find_stream(&origin.stream)?.groups.get(&origin.group)
     }
 
@@ -174,7 +174,12 @@ impl ApplyContext<'_> {
     }
 
     /// Whether the entry that became the dead letter `id` of `key` is still in its stream.
-    fn has_entry(&self, origin: &ReadStory, key: &Bytes, id: EntryId) -> Result<bool, Fault> {
+    fn has_entry(
+        &self,
+        origin: &DeadLetterMetadata,
+        key: &Bytes,
+        id: EntryId,
+    ) -> Result<bool, Fault> {
         let Some(stream) = self.state.find_stream(&origin.stream) else { return Ok(false) };
         if !self.state.rules.has(Behaviour::SafeRedrives) {
             return stream.contains(self.blocks, origin.id);
@@ -187,7 +192,7 @@ impl ApplyContext<'_> {
         Ok(fields.is_some_and(|fields| origin.has_content_of(&fields)))
     }
 
-    fn make_due(&mut self, origin: &ReadStory, id: EntryId) {
+    fn make_due(&mut self, origin: &DeadLetterMetadata, id: EntryId) {
         let stream = self.state.find_stream_mut(&origin.stream);
         if let Some(group) = stream.and_then(|stream| stream.group_mut(&origin.group)) {
             let is_passed = id <= group.meta.last_id;
@@ -203,7 +208,7 @@ impl ApplyContext<'_> {
 }
 
 /// The source stream, the group and the hash of the ORDERBY key of a dead letter; `None` if it has no such key.
-fn queue_of(origin: &ReadStory, group: &Group) -> Option<(Bytes, Bytes, u64)> {
+fn queue_of(origin: &DeadLetterMetadata, group: &Group) -> Option<(Bytes, Bytes, u64)> {
     let field = group.meta.policy.as_ref().filter(|policy| policy.keeps_order())?.key_field()?;
     let Key::Hash(hash) = group.key_for(origin.fields.value(field)) else { return None };
     Some((origin.stream.clone(), origin.group.clone(), hash))

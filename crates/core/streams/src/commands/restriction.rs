@@ -9,7 +9,7 @@ use crate::api::command::{Command, DeliveryCommand, ReadFrom, ReadGroup, Schedul
 use crate::api::error::{Fault, Refusal};
 use crate::api::restriction::{Intake, Restriction};
 use crate::data::blocks::block::Blocks;
-use crate::data::groups::prospect::Next;
+use crate::data::groups::reader_view::Next;
 use crate::shard::state::State;
 use crate::shard::view::View;
 
@@ -127,9 +127,9 @@ impl State {
 fn is_starved(view: View<'_>, read: &ReadGroup, restriction: &Restriction) -> bool {
     let mut is_withheld = false;
     for (key, from) in &read.streams {
-        let found = view.prospect(key, &read.group).zip(view.group(key, &read.group));
-        let (Some((prospect, group)), ReadFrom::New) = (found, from) else { return false };
-        match prospect.of(read).next() {
+        let found = view.reader_view(key, &read.group).zip(view.group(key, &read.group));
+        let (Some((reader_view, group)), ReadFrom::New) = (found, from) else { return false };
+        match reader_view.of(read).next() {
             Some(Next::Pending(..) | Next::RetriesInLine) => return false,
             Some(Next::Wait { .. }) | None => continue,
             Some(Next::NewEntries) => {}

@@ -17,7 +17,7 @@ pub(crate) mod offer;
 pub(crate) mod pending;
 mod pending_list;
 pub(super) mod promises;
-pub(crate) mod prospect;
 pub(crate) mod rate;
+pub(crate) mod reader_view;
 pub(crate) mod reasons;
 pub(super) mod retry_line;

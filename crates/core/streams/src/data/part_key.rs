@@ -29,7 +29,7 @@
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
 //! "r" stream 255                          how far that is, under rules V11
 //! "x" node u64                            the session of a gateway
-//! "x" node u64 seat u16                   the session of one of its seats
+//! "x" node u64 read session u16           one of its read sessions
 //! ```
 //! Numbers are big-endian, so that the keys have the order of the numbers.
 
@@ -40,7 +40,7 @@ use crate::api::id::{BlockKey, BlockNumber, PageNumber, StreamNumber};
 use crate::api::limits::PAGE_BLOCKS;
 use crate::api::lost::LostBlocks;
 use crate::api::schedule::TimetableKey;
-use crate::api::session::{Seat, SessionId};
+use crate::api::session::{ReadSession, SessionId};
 
 use super::groups::group::GroupNumber;
 use super::idempotence::window::Tier;
@@ -119,10 +119,12 @@ impl PartKey {
     pub(crate) fn encode(self) -> Bytes {
         let mut key = Vec::with_capacity(27);
         match self {
-            Self::Session(SessionId { node, seat }) => {
+            Self::Session(SessionId { node, read_session }) => {
                 key.push(SESSION);
                 key.extend_from_slice(&node.0.to_be_bytes());
-                key.extend(seat.iter().flat_map(|seat| seat.0.to_be_bytes()));
+                key.extend(
+                    read_session.iter().flat_map(|read_session| read_session.0.to_be_bytes()),
+                );
             }
             Self::Piece(stream, piece) => {
                 key.extend_from_slice(&pieces_prefix(stream));
@@ -215,8 +217,8 @@ impl PartKey {
         let stream = StreamNumber(owner);
         let kind = match first {
             SESSION => {
-                let seat = from.array().ok().map(u16::from_be_bytes).map(Seat);
-                return Ok(Self::Session(SessionId { node: NodeId(owner), seat }));
+                let read_session = from.array().ok().map(u16::from_be_bytes).map(ReadSession);
+                return Ok(Self::Session(SessionId { node: NodeId(owner), read_session }));
             }
             RESTORING if from.rest() == [PROGRESS] => {
                 return from.u8().map(|_| Self::Progress(stream));
@@ -426,9 +428,12 @@ mod tests {
             (PartKey::SummaryChunk(stream, 2), b"s\0\0\0\0\0\0\x01\x02\x08\0\0\0\0\0\0\0\x02"),
             (PartKey::Elements(stream, 2), b"s\0\0\0\0\0\0\x01\x02\x0d\0\0\0\0\0\0\0\x02"),
             (PartKey::Progress(stream), b"r\0\0\0\0\0\0\x01\x02\xff"),
-            (PartKey::Session(SessionId { node: NodeId(1), seat: None }), b"x\0\0\0\0\0\0\0\x01"),
             (
-                PartKey::Session(SessionId { node: NodeId(1), seat: Some(Seat(2)) }),
+                PartKey::Session(SessionId { node: NodeId(1), read_session: None }),
+                b"x\0\0\0\0\0\0\0\x01",
+            ),
+            (
+                PartKey::Session(SessionId { node: NodeId(1), read_session: Some(ReadSession(2)) }),
                 b"x\0\0\0\0\0\0\0\x01\0\x02",
             ),
         ];

@@ -4,7 +4,7 @@
 //! version u8 | stamp | from 7 on: rules u8 | in 8: outage | from 9 on: outage, optional | runs count | run ...
 //! outage: from and until ms
 //! run: node | incarnation count, random | first sequence | lowest unanswered | from 2 on: skips u8
-//!      | from 3 on: splits | from 7 on: seat, optional | commands count | command ...
+//!      | from 3 on: splits | from 7 on: read session, optional | commands count | command ...
 //!      | from 9 on: count | (sequence number | restriction) ... | in 10: reply memory, optional
 //! reply memory: count | (sequence number | reserved bytes) ... | spare bytes | most bytes of a reply, optional
 //!      | count | awaited sequence number ...
@@ -13,7 +13,7 @@
 //! Version 3 is written only for a shard that has been split, which needs format 7.
 //! Versions 4 and 5 switch the shard to rules V10 and V11, which need format 11.
 //! Version 6 switches it to rules V12, which needs format 12.
-//! Version 7 is written only if a run has a seat, which needs format 12, or to switch to later rules.
+//! Version 7 is written only if a run has a read session, which needs format 12, or to switch to later rules.
 //! Version 8 is written only after an outage, which needs format 14.
 //! Version 9 is written only if a command is restricted, which needs format 15.
 //! Version 10 is written only if a run states the memory for its replies, which needs format 17.
@@ -29,7 +29,7 @@ use crate::api::error::Fault;
 use crate::api::reply_memory::ReplyMemory;
 use crate::api::restriction::Restriction;
 use crate::api::rules::Rules;
-use crate::api::session::{Origin, Seat};
+use crate::api::session::{Origin, ReadSession};
 
 use super::encoded::{Encoded, records};
 use super::primitives::{Decoder, Put};
@@ -39,9 +39,9 @@ const VERSION: u8 = 1;
 const VERSION_SKIPS: u8 = 2;
 /// The version of a batch in which a run was routed to a shard that had been split: its `splits` is above 0.
 const VERSION_SPLITS: u8 = 3;
-/// The version of a batch in which a run has a seat (it belongs to a standing read), or that switches the shard
+/// The version of a batch in which a run has a read session (it belongs to a standing read), or that switches the shard
 /// to rules later than V12.
-const VERSION_SEATS: u8 = 7;
+const VERSION_READ_SESSIONS: u8 = 7;
 /// The version of a batch that tells of an outage.
 const VERSION_OUTAGE: u8 = 8;
 /// The version of a batch in which a command is restricted.
@@ -104,7 +104,7 @@ impl Batch {
         let mut buffer = Vec::with_capacity(OTHER_BYTES + bytes);
         buffer.put_u8(version);
         buffer.put_number(self.stamp.now_ms);
-        if version >= VERSION_SEATS {
+        if version >= VERSION_READ_SESSIONS {
             buffer.put_choice(&Rules::ALL, &self.rules);
         }
         if version >= VERSION_RESTRICTIONS {
@@ -128,8 +128,8 @@ impl Batch {
         if self.outage.is_some() {
             return VERSION_OUTAGE;
         }
-        if self.runs.iter().any(|run| run.origin.seat.is_some()) {
-            return VERSION_SEATS;
+        if self.runs.iter().any(|run| run.origin.read_session.is_some()) {
+            return VERSION_READ_SESSIONS;
         }
         let of_run = |run: &CommandRun| match run {
             CommandRun { splits: 1.., .. } => VERSION_SPLITS,
@@ -139,7 +139,7 @@ impl Batch {
         if self.rules == Rules::default() {
             return self.runs.iter().map(of_run).max().unwrap_or(VERSION);
         }
-        legacy::version_that_begins(self.rules).unwrap_or(VERSION_SEATS)
+        legacy::version_that_begins(self.rules).unwrap_or(VERSION_READ_SESSIONS)
     }
 
     /// Decodes the result of [`Batch::encode`]; any other bytes are a [`Fault`].
@@ -150,7 +150,7 @@ impl Batch {
         Decoder::decode(bytes, "batch", version, |from| {
             let stamp = Stamp { now_ms: from.number()? };
             let rules = match version {
-                VERSION_SEATS.. => from.choice(&Rules::ALL)?,
+                VERSION_READ_SESSIONS.. => from.choice(&Rules::ALL)?,
                 _ => legacy::rules_begun_by(version).unwrap_or_default(),
             };
             let has_outage =
@@ -193,8 +193,10 @@ fn put_run(buffer: &mut Vec<u8>, run: &CommandRun, version: u8) {
     if version >= VERSION_SPLITS {
         buffer.put_number(run.splits.into());
     }
-    if version >= VERSION_SEATS {
-        buffer.put_option(run.origin.seat, |to, seat| to.put_number(seat.0.into()));
+    if version >= VERSION_READ_SESSIONS {
+        buffer.put_option(run.origin.read_session, |to, read_session| {
+            to.put_number(read_session.0.into())
+        });
     }
     run.commands.put(buffer);
     if version >= VERSION_RESTRICTIONS {
@@ -212,8 +214,9 @@ fn read_run(reader: &mut Decoder, version: u8) -> Result<CommandRun, Fault> {
     let lowest_unanswered = reader.number()?;
     let skips = version >= VERSION_SKIPS && reader.bool()?;
     let splits = if version >= VERSION_SPLITS { reader.u16()? } else { 0 };
-    let seat = if version >= VERSION_SEATS { reader.option(Decoder::u16)? } else { None };
-    let origin = Origin { node, seat: seat.map(Seat), incarnation };
+    let read_session =
+        if version >= VERSION_READ_SESSIONS { reader.option(Decoder::u16)? } else { None };
+    let origin = Origin { node, read_session: read_session.map(ReadSession), incarnation };
     let commands = reader.list(Command::read)?;
     let restrictions =
         if version >= VERSION_RESTRICTIONS { Encoded::read(reader)? } else { Vec::new() };

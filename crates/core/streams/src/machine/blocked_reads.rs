@@ -10,8 +10,8 @@ use crate::commands::delivery_preview::would_deliver;
 use crate::data::blocks::section::Section;
 use crate::data::groups::claim_order::ClaimPosition;
 use crate::data::groups::offer::Offer;
-use crate::data::groups::prospect::Prospect;
 use crate::data::groups::rate::Allowance;
+use crate::data::groups::reader_view::ReaderView;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
 
@@ -86,7 +86,7 @@ impl State {
     pub fn has_entry_for(&self, key: &[u8], group: &[u8], now_ms: u64) -> bool {
         // Time changes nothing in an evicted stream: it has no deadline, no pause, and nothing that waits for RATE.
         let next_ms = self.loaded(key).and_then(|stream| {
-            Prospect::new(stream, stream.groups.get(group)?, self.rules, now_ms).next_ms()
+            ReaderView::new(stream, stream.groups.get(group)?, self.rules, now_ms).next_ms()
         });
         next_ms.is_some_and(|next_ms| next_ms <= now_ms)
     }
@@ -122,9 +122,9 @@ impl State {
         }
         let places =
             usize::try_from(group.free_places(self.rules, now_ms, max)).unwrap_or(usize::MAX);
-        let prospect = Prospect::new(stream, group, self.rules, now_ms);
+        let reader_view = ReaderView::new(stream, group, self.rules, now_ms);
         let count_due = |choice: fn(Fate, ClaimPosition) -> bool| {
-            prospect.ready(choice).take(places).count() as u64
+            reader_view.ready(choice).take(places).count() as u64
         };
         let due = count_due(|fate, _| fate == Fate::DeliverAgain);
         let last = count_due(|fate, it| fate == Fate::DeliverLast && !it.is_suspect);

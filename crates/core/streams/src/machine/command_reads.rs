@@ -19,12 +19,12 @@ use crate::api::limits::{
 };
 use crate::api::scripting::KeyScope;
 use crate::commands::delivery_preview::{history, scans_max};
-use crate::commands::story::ReadStory;
+use crate::commands::letter_metadata::DeadLetterMetadata;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::groups::group::{Group, GroupNumber};
 use crate::data::groups::group_index::Criterion;
-use crate::data::groups::prospect::Prospect;
+use crate::data::groups::reader_view::ReaderView;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::{RangeRead, entries_max};
 use crate::data::stream::Stream;
@@ -102,7 +102,7 @@ impl State {
 }
 
 /// The context for forecasting the commands of one log entry, one after the other in their order.
-pub struct CommandOutlook<'a> {
+pub struct ForecastContext<'a> {
     pub state: &'a State,
     pub stamp: Stamp,
     /// The appends and group reads of earlier log entries that are not yet applied.
@@ -117,7 +117,7 @@ pub struct CommandOutlook<'a> {
 impl FetchForecast<'_> {
     /// Adds the stored parts that a command will read from streams that are in memory. Adds nothing
     /// for a script, whose reads are unknown.
-    pub fn add_command(&mut self, ahead: &mut CommandOutlook<'_>, command: &Command) {
+    pub fn add_command(&mut self, ahead: &mut ForecastContext<'_>, command: &Command) {
         let stream = command.keys().next().and_then(|key| ahead.stored_stream(key));
         let is_damaged = stream.is_some_and(|it| (ahead.is_damaged)(it.number));
         match (command.costs().reads, stream) {
@@ -172,7 +172,7 @@ impl FetchForecast<'_> {
         }
     }
 
-    fn add_delivered(&mut self, ahead: &mut CommandOutlook<'_>, command: &DeliveryCommand) {
+    fn add_delivered(&mut self, ahead: &mut ForecastContext<'_>, command: &DeliveryCommand) {
         match command {
             DeliveryCommand::Read(read) => self.add_group_read(ahead, read),
             DeliveryCommand::Fetch(fetch) => self.add_group_read(ahead, &fetch.as_read()),
@@ -202,14 +202,14 @@ impl FetchForecast<'_> {
     /// Adds the entries that dead letters came from. Reads the dead letters to find them.
     fn add_redriven(
         &mut self,
-        ahead: &CommandOutlook<'_>,
+        ahead: &ForecastContext<'_>,
         key: &Bytes,
         ids: impl FnOnce(&Stream) -> Vec<EntryId>,
     ) {
         let Some(dead) = ahead.state.loaded(key) else { return };
         for id in ids(dead) {
             if let Ok(Some(fields)) = dead.find(self.blocks, id, |entry| entry.texts())
-                && let Some(origin) = ReadStory::of(&fields)
+                && let Some(origin) = DeadLetterMetadata::of(&fields)
                 && let Some(stream) = ahead.stored_stream(&origin.stream)
             {
                 self.add_entries(stream, [origin.id].into_iter());
@@ -244,7 +244,7 @@ impl FetchForecast<'_> {
     }
 
     /// Adds the blocks that a trim may read. Up to `added` entries may be appended before the trim is applied.
-    fn add_trim(&mut self, ahead: &CommandOutlook<'_>, stream: &Stream, trim: &Trim, added: u64) {
+    fn add_trim(&mut self, ahead: &ForecastContext<'_>, stream: &Stream, trim: &Trim, added: u64) {
         let trim = trim.with_limit(&ahead.state.settings);
         let end = match stream.keeping_blocked(trim.keep) {
             Keep::From(from) => {
@@ -316,7 +316,7 @@ impl FetchForecast<'_> {
         end
     }
 
-    fn add_group_read(&mut self, ahead: &mut CommandOutlook<'_>, read: &ReadGroup) {
+    fn add_group_read(&mut self, ahead: &mut ForecastContext<'_>, read: &ReadGroup) {
         let count = entries_max(read.count, read.streams.len());
         let count_max = usize::try_from(count).unwrap_or(usize::MAX);
         for (key, from) in &read.streams {
@@ -334,8 +334,9 @@ impl FetchForecast<'_> {
                 self.add_entries(stream, own.take(examined));
                 continue;
             }
-            let prospect = Prospect::new(stream, group, ahead.state.rules, ahead.now_ms()).of(read);
-            self.add_entries(stream, prospect.pending().take(examined).map(|(id, _)| id));
+            let reader_view =
+                ReaderView::new(stream, group, ahead.state.rules, ahead.now_ms()).of(read);
+            self.add_entries(stream, reader_view.pending().take(examined).map(|(id, _)| id));
             let mut scanned = group.room(ahead.state.rules, ahead.now_ms(), count);
             if group.is_ordered() {
                 self.add_blocked(
@@ -377,7 +378,7 @@ impl FetchForecast<'_> {
         self.add_entries(stream, unknown.take(ORDER_SCAN_MAX as usize));
     }
 
-    fn add_auto_claim(&mut self, ahead: &CommandOutlook<'_>, claim: &AutoClaim) {
+    fn add_auto_claim(&mut self, ahead: &ForecastContext<'_>, claim: &AutoClaim) {
         let Some(stream) = ahead.stored_stream(&claim.key) else { return };
         let Some(group) = stream.groups.get(&claim.group) else { return };
         let count = usize::try_from(claim.count).unwrap_or(usize::MAX);
@@ -389,7 +390,7 @@ impl FetchForecast<'_> {
     }
 }
 
-impl<'a> CommandOutlook<'a> {
+impl<'a> ForecastContext<'a> {
     fn now_ms(&self) -> u64 {
         self.state.clock.max(self.stamp).now_ms
     }

@@ -85,7 +85,11 @@ impl State {
     /// All kept replies, each with the origin and the sequence number of its command.
     pub fn kept_replies(&self) -> impl Iterator<Item = (Origin, u64, &Reply<EntryRef>)> {
         self.sessions.by_id.iter().flat_map(|(id, session)| {
-            let origin = Origin { node: id.node, seat: id.seat, incarnation: session.incarnation };
+            let origin = Origin {
+                node: id.node,
+                read_session: id.read_session,
+                incarnation: session.incarnation,
+            };
             let numbered = (session.kept_from()..).zip(&session.kept);
             numbered.map(move |(sequence, reply)| (origin, sequence, reply))
         })

@@ -69,7 +69,8 @@ impl Sessions {
     /// Replaces one of the replies that are kept for a gateway.
     pub(crate) fn replace_kept(&mut self, id: SessionId, at: usize, reply: Reply<EntryRef>) {
         let Some(incarnation) = self.by_id.get(&id).map(|it| it.incarnation) else { return };
-        let session = self.of(&Origin { node: id.node, seat: id.seat, incarnation });
+        let session =
+            self.of(&Origin { node: id.node, read_session: id.read_session, incarnation });
         session.kept_bytes =
             session.kept_bytes + reply.kept_bytes() - session.kept[at].kept_bytes();
         session.kept[at] = reply;

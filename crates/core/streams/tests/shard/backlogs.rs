@@ -14,7 +14,7 @@ use streams::command::{Appends, Command, Stamp};
 use streams::memory::NodeMemory;
 use streams::query::Query;
 use streams::reply::{EntryRef, Reply};
-use streams::{CommandOutlook, FetchForecast, Headroom, State, Unapplied, UpkeepPosition};
+use streams::{FetchForecast, ForecastContext, Headroom, State, Unapplied, UpkeepPosition};
 
 use self::Cost::{Bounded, Listing, Rare};
 use self::states::{BACKLOGS, Backlog, CachedBlocks, Many};
@@ -249,14 +249,14 @@ impl Shard<'_> {
         let stamp = state.clock();
         let memory = NodeMemory { limit_bytes: 1 << 40, ..NodeMemory::default() };
         state.judge(command, &Headroom { node: NodeId(1), memory, log_entry_bytes: 1 << 30 });
-        let mut outlook = CommandOutlook {
+        let mut context = ForecastContext {
             state,
             stamp,
             earlier: &Unapplied::default(),
             own: &mut Unapplied::default(),
             is_damaged: &|_| false,
         };
-        FetchForecast::new(self.blocks).add_command(&mut outlook, command);
+        FetchForecast::new(self.blocks).add_command(&mut context, command);
         state.apply_with(Some(&Lines), None, self.blocks, stamp, command).unwrap();
         state.undelivered(b"s", b"g", stamp.now_ms, 100);
         state.has_entry_for(b"s", b"g", stamp.now_ms);

@@ -8,7 +8,7 @@ use streams::command::{Command, ShardCommand, Stamp};
 use streams::id::BlockKey;
 use streams::lost::LostBlocks;
 use streams::reply::Reply;
-use streams::{CommandOutlook, FetchForecast, Need, Rules, Unapplied, UpkeepPosition};
+use streams::{FetchForecast, ForecastContext, Need, Rules, Unapplied, UpkeepPosition};
 
 use super::paging;
 use super::script::{Request, Words, command, shown};
@@ -68,7 +68,7 @@ fn random_line(random: &SeededEntropy, step: u64) -> String {
 /// What the leader checks before it proposes a command for a stream with known damage.
 fn foreseen(shard: &Stored, stamp: Stamp, command: &Command) -> BTreeSet<BlockKey> {
     let mut forecast = FetchForecast::new(shard);
-    let mut ahead = CommandOutlook {
+    let mut ahead = ForecastContext {
         state: &shard.state,
         stamp,
         earlier: &Unapplied::default(),

@@ -513,7 +513,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
 
 fn origin() -> Origin {
     let incarnation = Incarnation { count: 3, random: 0x0123_4567_89ab_cdef };
-    Origin { node: NodeId(2), seat: None, incarnation }
+    Origin { node: NodeId(2), read_session: None, incarnation }
 }
 
 pub(crate) fn batches() -> Vec<Batch> {
@@ -533,8 +533,8 @@ pub(crate) fn batches() -> Vec<Batch> {
         ..CommandRun::default()
     };
     let skipping = CommandRun { skips: true, ..run.clone() };
-    let seat = Some(streams::Seat(200));
-    let seated = CommandRun { origin: Origin { seat, ..origin() }, ..empty.clone() };
+    let read_session = Some(streams::ReadSession(200));
+    let standing = CommandRun { origin: Origin { read_session, ..origin() }, ..empty.clone() };
     vec![
         Batch { stamp, rules: Rules::V1, outage: None, runs: vec![run, empty.clone()] },
         Batch::default(),
@@ -542,7 +542,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         Batch { stamp, rules: Rules::V10, outage: None, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::V11, outage: None, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::V12, outage: None, runs: vec![empty.clone()] },
-        Batch { stamp, rules: Rules::V12, outage: None, runs: vec![empty.clone(), seated] },
+        Batch { stamp, rules: Rules::V12, outage: None, runs: vec![empty.clone(), standing] },
         Batch { stamp, rules: Rules::V13, outage: None, runs: vec![empty.clone()] },
         Batch { stamp, rules: Rules::V14, outage: None, runs: vec![empty.clone()] },
         Batch {

@@ -15,7 +15,11 @@ use streams::{Admit, NoBlocks, NotAdmitted, Origin, State, Texts};
 const STAMP: Stamp = Stamp { now_ms: 100 };
 
 fn incarnation(node: u64, count: u64) -> Origin {
-    Origin { node: NodeId(node), seat: None, incarnation: Incarnation { count, random: count * 7 } }
+    Origin {
+        node: NodeId(node),
+        read_session: None,
+        incarnation: Incarnation { count, random: count * 7 },
+    }
 }
 
 fn key() -> Bytes {
@@ -108,7 +112,7 @@ fn incarnations_with_the_same_count_are_told_apart() {
     let mut state = new_state();
     let twin = |random| Origin {
         node: NodeId(1),
-        seat: None,
+        read_session: None,
         incarnation: Incarnation { count: 1, random },
     };
     send(&mut state, twin(5), 1, 1, &add());

@@ -2,22 +2,22 @@
 //! record, and notices its removal. docs/internals/design/enrolment.md has the reasons.
 //!
 //! ```text
-//! kubernetes  the API of Kubernetes
-//! record      the record that the cluster has formed
-//! obstacles   why a node waits, in words
-//! step        what an empty node does next
-//! caller      asks other nodes
-//! desk        answers other nodes
-//! lobby       the ports for clients while the node waits
+//! kubernetes     the API of Kubernetes
+//! record         the record that the cluster has formed
+//! obstacles      why a node waits, in words
+//! step           what an empty node does next
+//! caller         asks other nodes
+//! responder      answers other nodes
+//! waiting_ports  the ports for clients while the node waits
 //! ```
 
 mod caller;
-mod desk;
 mod kubernetes;
-mod lobby;
 mod obstacles;
 mod record;
+mod responder;
 mod step;
+mod waiting_ports;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -39,9 +39,9 @@ use transport::enrolment::{Answer, Applicant, Obstacle, Purpose};
 use super::listeners::ClientListeners;
 use crate::failure::ServerFailure;
 use caller::Caller;
-use desk::{Desk, State};
 use kubernetes::Api;
 use record::{Record, RecordError};
+use responder::{Responder, State};
 use step::{Heard, Step};
 
 /// The first pause between enrolment attempts. It is short, since nodes often start together. Later pauses grow
@@ -64,7 +64,7 @@ pub(super) struct Enroller<'a> {
     disk: &'a dyn Disk,
     link: Arc<GrpcLink>,
     caller: Caller,
-    desk: Arc<Desk>,
+    responder: Arc<Responder>,
     record: Record,
     problems: ProblemBoard,
     /// Why the node waits.
@@ -76,7 +76,7 @@ pub(super) struct Identified {
     /// The node's configuration, completed with its id and the members that it knew when it got the id.
     pub(super) config: Config,
     /// Turns clients away until it is dropped. `None` if the node may already serve clients.
-    lobby: Option<DropGuard>,
+    waiting_ports: Option<DropGuard>,
 }
 
 impl<'a> Enroller<'a> {
@@ -94,7 +94,13 @@ impl<'a> Enroller<'a> {
         let caller = Caller::new(config, enrolment, &by_name.name, Arc::clone(link));
         let token = entropy.next_u64();
         Some(Self {
-            desk: Arc::new(Desk::new(config, enrolment, caller.clone(), token, problems.clone())),
+            responder: Arc::new(Responder::new(
+                config,
+                enrolment,
+                caller.clone(),
+                token,
+                problems.clone(),
+            )),
             record: Record::new(&enrolment.record, by_name),
             link: Arc::clone(link),
             problems: problems.clone(),
@@ -117,13 +123,15 @@ impl<'a> Enroller<'a> {
         let _lock = lock.map_err(NodeError::from)?;
         let found = self.inspect()?;
         if found.as_ref().is_some_and(|(identity, _)| identity.forming == Forming::Formed) {
-            self.desk.set_state(State::Closed);
+            self.responder.set_state(State::Closed);
         }
-        self.link.answer_with(self.desk.clone());
+        self.link.answer_with(self.responder.clone());
         let has_served = found.as_ref().is_some_and(|(_, named)| named.stage == Stage::Serving);
         let tls = self.config.node.security.clients.policy.clone();
-        let lobby = (!has_served).then(|| lobby::open(listeners, tls, self.obstacle.subscribe()));
-        let lobby = lobby.transpose().map_err(|error| ServerFailure::cannot("listen", error))?;
+        let waiting_ports =
+            (!has_served).then(|| waiting_ports::open(listeners, tls, self.obstacle.subscribe()));
+        let waiting_ports =
+            waiting_ports.transpose().map_err(|error| ServerFailure::cannot("listen", error))?;
         let (node, named) = match found {
             Some((identity, Named { stage: Stage::Removed, .. })) => {
                 match self.stay_removed(identity.node).await {}
@@ -136,7 +144,7 @@ impl<'a> Enroller<'a> {
         };
         let mut config = self.config.with_id(node, &named.members);
         config.node.zone = named.zone.parse().ok();
-        Ok(Identified { config, lobby })
+        Ok(Identified { config, waiting_ports })
     }
 
     /// Stores the members' addresses anew if the cluster has another domain or port now.
@@ -247,7 +255,7 @@ impl<'a> Enroller<'a> {
             resp: own.resp,
             resp_cluster: own.resp_cluster,
             grpc: own.grpc,
-            token: self.desk.token,
+            token: self.responder.token,
             may_replace: self.enrolment.may_replace,
         };
         let mut refusal = None;
@@ -256,7 +264,7 @@ impl<'a> Enroller<'a> {
             let purpose = Purpose::Enrol(applicant.clone());
             match self.caller.ask(&self.address_of(member), purpose).await {
                 Ok(Answer::Admitted { node, members }) => {
-                    self.desk.set_state(State::Closed);
+                    self.responder.set_state(State::Closed);
                     return Ok(Enrolled { node, members });
                 }
                 Ok(Answer::Refused(obstacle)) => refusal = refusal.or(Some(obstacle)),
@@ -311,8 +319,8 @@ impl<'a> Enroller<'a> {
         identified: Identified,
         node: &Arc<ShardService>,
     ) -> Result<Config, ServerFailure> {
-        self.desk.open(node);
-        let Some(_lobby) = identified.lobby else { return Ok(identified.config) };
+        self.responder.open(node);
+        let Some(_waiting_ports) = identified.waiting_ports else { return Ok(identified.config) };
         let recorded = async {
             self.obstacle.send_replace(Some(obstacles::forming()));
             let cluster = formed_cluster(node).await;
@@ -393,7 +401,7 @@ impl<'a> Enroller<'a> {
     async fn tidy_problems(&self) -> Infallible {
         loop {
             sleep(PAUSE_MAX).await;
-            self.desk.forget_waiting();
+            self.responder.forget_waiting();
         }
     }
 }

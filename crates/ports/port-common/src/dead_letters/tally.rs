@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::ReadStory;
+use streams::DeadLetterMetadata;
 use streams::reply::Entry;
 
 use crate::backend::Backend;
@@ -65,8 +65,8 @@ impl Span {
             self.last_id = self.last_id.max(entry.id);
             self.entries_count += 1;
             self.bytes += entry_bytes(entry);
-            if let Some(story) = entry.fields.as_ref().and_then(ReadStory::of) {
-                *self.by_group.entry(hash_of(&story.stream, &story.group)).or_default() += 1;
+            if let Some(metadata) = entry.fields.as_ref().and_then(DeadLetterMetadata::of) {
+                *self.by_group.entry(hash_of(&metadata.stream, &metadata.group)).or_default() += 1;
             }
         }
     }

@@ -5,7 +5,7 @@ use port_common::backend::Backend;
 use port_common::failure::CallFailure;
 use port_common::range::Cursor;
 use port_common::search::{self, Examined};
-use streams::{ReadStory, Texts};
+use streams::{DeadLetterMetadata, Texts};
 
 use super::view::{names, reasons};
 
@@ -33,7 +33,8 @@ impl Filter {
 
     pub(super) fn matches(&self, fields: &Texts) -> bool {
         let has_reason = |reason: &String| {
-            ReadStory::of(fields).is_some_and(|it| reasons::headline(&it.reason) == *reason)
+            DeadLetterMetadata::of(fields)
+                .is_some_and(|it| reasons::headline(&it.reason) == *reason)
         };
         self.text.as_ref().is_none_or(|it| it.matches(fields))
             && self.reason.as_ref().is_none_or(has_reason)

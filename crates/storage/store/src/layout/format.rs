@@ -11,7 +11,7 @@
 //! | 1 | the first release |
 //! | 2 | parts that hold several blocks of a stream |
 //! | 5 | rules V10 and V11, parts in the archive, scheduled entries, controls, defaults, replies of scripts |
-//! | 6 | rules V12, the sessions of seats, collections, messages of scripts |
+//! | 6 | rules V12, read sessions, collections, messages of scripts |
 //! | 7 | rules V13 with their refusals, the last dead letter of a group, a lowered clock, lineages |
 //! | 8 | lists, and what format 14 adds to groups, pending entries and scheduled entries |
 //! | 9 | rules V15, fingerprints of request ids, limits of strings and collections, refusals for memory |

@@ -239,7 +239,7 @@ fn a_reader_at_a_node_that_is_gone_or_has_restarted_takes_nothing() {
 }
 
 #[test]
-fn large_entries_and_more_readers_than_seats_are_served_too() {
+fn large_entries_and_more_readers_than_read_sessions_are_served_too() {
     with_group(async |cluster| {
         let at = cluster.other(cluster.leader(SHARD));
         let reader = block(cluster, at, "BLOCK 0").await;

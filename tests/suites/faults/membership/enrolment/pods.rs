@@ -13,8 +13,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tests::client::{Client, http_get};
 use tests::cluster::{Ports, weir};
-use tests::patience::{self, Elections, HANG_LIMIT};
 use tests::program::Program;
+use tests::timeouts::{self, Elections, HANG_LIMIT};
 use tests::wait;
 
 const PASSWORD: &str = "correct-horse";
@@ -91,7 +91,7 @@ impl Pods {
     /// `weir`, without the variables of the test, which may itself run in a pod.
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new(weir().unwrap());
-        command.env_clear().envs(patience::variables(Elections::of_this_run()));
+        command.env_clear().envs(timeouts::variables(Elections::of_this_run()));
         command.current_dir(self.dir.path()).args(line.split_whitespace());
         command
     }

@@ -7,8 +7,8 @@ use std::process::Command;
 use serde_json::json;
 use tests::cluster::{Deployment, Environment, edit, weir};
 use tests::machine::namespaces::Namespaces;
-use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
+use tests::timeouts::HANG_LIMIT;
 
 /// Each machine has its own ports.
 const FIRST_PORT: u16 = 6379;

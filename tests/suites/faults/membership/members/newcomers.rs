@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use tests::cluster::{Cluster, Deployment, Environment, Options, edit};
 use tests::grpc::block_on;
 use tests::machine::namespaces::Namespaces;
-use tests::patience::HANG_LIMIT;
 use tests::shell::refused;
 use tests::skips::skip;
+use tests::timeouts::HANG_LIMIT;
 
 /// The same port at an address of this machine where no node listens.
 fn mistyped(address: &str) -> String {

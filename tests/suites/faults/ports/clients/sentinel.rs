@@ -5,9 +5,9 @@ use std::process::Command;
 
 use anyhow::ensure;
 use tests::cluster::{Deployment, Login};
-use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::shell::clients_dir;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 /// Each is also the name of its program's stream.

@@ -5,8 +5,8 @@ use serde_json::Value;
 use tests::client::{http_get, texts};
 use tests::cluster::{Cluster, Deployment, Options, edit};
 use tests::machine::clock::Clocks;
-use tests::patience::HANG_LIMIT;
 use tests::skips::skip;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait::until_true;
 
 /// Waits until the list has these kinds and nodes, and no others. Returns the status.

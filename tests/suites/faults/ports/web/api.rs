@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::json;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use super::described::{Api, ENTRIES};

@@ -2,7 +2,7 @@
 
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use super::{ENABLED, curl};

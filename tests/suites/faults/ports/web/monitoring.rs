@@ -8,7 +8,7 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 use tests::cluster::{Deployment, Ports};
 use tests::grpc::block_on;
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 use weir_client::{Policy, Position};
 

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use anyhow::ensure;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use super::described::{Api, ENTRIES};

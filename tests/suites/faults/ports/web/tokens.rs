@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
+use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
 use super::described::Api;

@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use tests::cluster::{Cluster, edit, weir};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::{test_size, wait};
 
 use super::{ENABLED, curl};

@@ -7,7 +7,7 @@ mod unknown_sizes;
 use std::ops::Range;
 
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 
 use super::{create_queue, drain, fill, hoard, info, wait_for_problem};
 

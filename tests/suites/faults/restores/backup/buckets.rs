@@ -15,9 +15,9 @@ use tests::bucket::proxy::{Fate, Proxy};
 use tests::bucket::{Bucket, URL, point_at};
 use tests::client::{Client, texts};
 use tests::cluster::{Cluster, Deployment, Options, weir_command};
-use tests::patience::HANG_LIMIT;
 use tests::program::Program;
 use tests::test_size;
+use tests::timeouts::HANG_LIMIT;
 
 use super::client;
 use crate::versions::released::SECOND;

@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::anyhow;
 use base::{Entropy, SeededEntropy};
 use tests::cluster::{Cluster, Login, Options, weir};
-use tests::patience::HANG_LIMIT;
 use tests::shell::printed;
+use tests::timeouts::HANG_LIMIT;
 use tests::traffic::Traffic;
 use tests::writers::{Plan, Writers};
 

@@ -24,8 +24,11 @@ use crate::state::{Replica, Setup};
 pub(super) const SHARD: ShardId = ShardId(1);
 pub(super) const KEY: Bytes = Bytes::from_static(b"k");
 
-const ORIGIN: Origin =
-    Origin { node: NodeId(1), seat: None, incarnation: Incarnation { count: 1, random: 7 } };
+const ORIGIN: Origin = Origin {
+    node: NodeId(1),
+    read_session: None,
+    incarnation: Incarnation { count: 1, random: 7 },
+};
 
 /// Two entries make a block of about 1 KiB.
 pub(super) const BLOCK_ENTRIES: u64 = 2;

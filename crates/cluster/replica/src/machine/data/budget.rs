@@ -23,12 +23,16 @@ pub(super) struct LogEntryBudget {
 enum Sender {
     Gateway(NodeId),
     /// All blocked readers of a node together.
-    Seats(NodeId),
+    ReadSessions(NodeId),
 }
 
 impl Sender {
     fn of(origin: &Origin) -> Self {
-        if origin.seat.is_some() { Self::Seats(origin.node) } else { Self::Gateway(origin.node) }
+        if origin.read_session.is_some() {
+            Self::ReadSessions(origin.node)
+        } else {
+            Self::Gateway(origin.node)
+        }
     }
 }
 

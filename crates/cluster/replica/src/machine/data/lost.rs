@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use streams::command::{Command, ShardCommand, Stamp};
 use streams::id::StreamNumber;
 use streams::lost::{LostBlocks, LostEntries};
-use streams::{CommandOutlook, FetchForecast, Unapplied};
+use streams::{FetchForecast, ForecastContext, Unapplied};
 
 use super::Data;
 use crate::machine::Broken;
@@ -36,7 +36,7 @@ impl Data {
         if scripted.filter_map(|key| self.state.loaded_number(key)).any(is_damaged) {
             return Ok(false);
         }
-        let mut ahead = CommandOutlook {
+        let mut ahead = ForecastContext {
             state: &self.state,
             stamp: proposing.stamp,
             earlier: proposing.earlier,

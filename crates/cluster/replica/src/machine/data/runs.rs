@@ -48,9 +48,9 @@ impl Data {
                     }
                     applied.reply
                 }
-                // No caller waits for the reply any more. A seat asks for its reply in this way.
+                // No caller waits for the reply any more. A read session asks for its reply in this way.
                 Admit::Duplicate(_)
-                    if matches!(command, Command::Void) && run.origin.seat.is_none() =>
+                    if matches!(command, Command::Void) && run.origin.read_session.is_none() =>
                 {
                     Reply::Nil
                 }

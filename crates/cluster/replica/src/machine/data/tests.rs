@@ -21,7 +21,11 @@ mod repeats;
 const SHARD: ShardId = ShardId(1);
 
 fn origin(node: u64) -> Origin {
-    Origin { node: NodeId(node), seat: None, incarnation: Incarnation { count: 1, random: 7 } }
+    Origin {
+        node: NodeId(node),
+        read_session: None,
+        incarnation: Incarnation { count: 1, random: 7 },
+    }
 }
 
 fn data(store: &Memory, cache_bytes: usize) -> Data {

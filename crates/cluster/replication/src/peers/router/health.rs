@@ -47,7 +47,7 @@ impl Router {
 
     /// Whether a long log entry is being applied, which explains any silence of a peer.
     pub fn is_silence_expected(&self) -> bool {
-        self.patience.lasts()
+        self.grace_period.lasts()
     }
 
     /// Takes what has arrived from a peer; `None` if it is not connected.

@@ -59,7 +59,7 @@ async fn call_run(
     bytes: usize,
 ) -> RunOutcome {
     let mut timeout = CALL_TIMEOUT + 2 * time_on_slowest_line(bytes);
-    if run.origin.seat.is_some() || run.commands.iter().any(Command::returns_data) {
+    if run.origin.read_session.is_some() || run.commands.iter().any(Command::returns_data) {
         timeout += ENTRIES_TIMEOUT;
     }
     let content = Batch { runs: vec![run], ..Batch::default() }.encode();

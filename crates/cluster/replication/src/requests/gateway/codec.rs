@@ -131,7 +131,7 @@ pub(crate) fn encode_collection(request: CollectRequest) -> Bytes {
 pub fn decode_collection(node: NodeId, bytes: &[u8]) -> Result<CollectRequest, Malformed> {
     let mut fields = Fields::new(bytes, Malformed);
     let incarnation = Incarnation { count: fields.u64()?, random: fields.u64()? };
-    let origin = Origin { node, seat: None, incarnation };
+    let origin = Origin { node, read_session: None, incarnation };
     let request = CollectRequest { origin, sequence: fields.u64()?, bytes: fields.u64()? };
     if fields.rest().is_empty() { Ok(request) } else { Err(Malformed) }
 }
@@ -305,7 +305,7 @@ mod tests {
     #[test]
     fn a_collection_has_the_documented_bytes() {
         let incarnation = Incarnation { count: 1, random: 2 };
-        let origin = Origin { node: NodeId(9), seat: None, incarnation };
+        let origin = Origin { node: NodeId(9), read_session: None, incarnation };
         let request = CollectRequest { origin, sequence: 3, bytes: 4 };
         let bytes = encode_collection(request);
         assert_eq!(bytes, [1, 2, 3, 4].map(u64::to_le_bytes).concat());

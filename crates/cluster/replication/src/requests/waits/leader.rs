@@ -15,8 +15,8 @@ use streams::{CommandRun, State};
 use tokio::time::Instant;
 
 use crate::requests::waits::message::{Message, ReadResult, Update, WaitReply, Woken};
+use crate::requests::waits::read_sessions::Ticket;
 use crate::requests::waits::registry::{Registry, WaitId};
-use crate::requests::waits::seats::Ticket;
 
 /// The most bytes of replies that one poll carries, so that it arrives in time over the slowest line. The
 /// node asks for a reply that didn't fit by voiding the read's ticket.

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! update   3, update, ids of the waits, length u32, batch with a run for each
-//! reply    4, hinted ids, count u32, each: seat u16, number u64, result
+//! reply    4, hinted ids, count u32, each: read session u16, number u64, result
 //! result   1, length u32, reply | 2 | 3
 //! ```
 
@@ -17,10 +17,10 @@ use bytes::{BufMut, Bytes, BytesMut};
 use replica::runtime::types::{DecodeError, FieldReader};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use streams::{Batch, CommandRun, Seat};
+use streams::{Batch, CommandRun, ReadSession};
 
 use crate::peers::layout::{decode, encode};
-use crate::requests::waits::seats::Ticket;
+use crate::requests::waits::read_sessions::Ticket;
 
 const VERSION: u8 = 1;
 const UPDATE_WITH_READS: u8 = 3;
@@ -54,7 +54,7 @@ pub struct Update {
     pub done: Vec<u64>,
     /// Waits of readers that were woken, found nothing and wait again in their old places.
     pub again: Vec<u64>,
-    /// The standing reads of waits in `add` and `again`. Each run has a seat and one command.
+    /// The standing reads of waits in `add` and `again`. Each run has a read session and one command.
     #[borsh(skip)]
     pub standing: Vec<(u64, CommandRun)>,
 }
@@ -130,7 +130,8 @@ pub fn decode_message(bytes: &Bytes) -> Result<Message, DecodeError> {
     let [UPDATE_WITH_READS, rest @ ..] = reader.rest() else { return decode(WHAT, reader.rest()) };
     let (update, ids, batch): (Update, Vec<u64>, Vec<u8>) = decode(WHAT, rest)?;
     let runs = Batch::decode(&batch.into()).map_err(|_| reader.error("malformed reads"))?.runs;
-    let is_standing = |run: &CommandRun| run.origin.seat.is_some() && run.commands.len() == 1;
+    let is_standing =
+        |run: &CommandRun| run.origin.read_session.is_some() && run.commands.len() == 1;
     if runs.len() != ids.len() || !runs.iter().all(is_standing) {
         return Err(reader.error("a run that is no standing read"));
     }
@@ -164,7 +165,7 @@ pub fn decode_reply(bytes: &Bytes) -> Result<WaitReply, DecodeError> {
 }
 
 fn put_result(out: &mut BytesMut, ticket: Ticket, result: &ReadResult) {
-    out.put_u16_le(ticket.seat.0);
+    out.put_u16_le(ticket.read_session.0);
     out.put_u64_le(ticket.number);
     match result {
         ReadResult::Applied(reply) => {
@@ -182,7 +183,7 @@ fn result(
     reader: &mut FieldReader<'_>,
     bytes: &Bytes,
 ) -> Result<(Ticket, ReadResult), DecodeError> {
-    let ticket = Ticket { seat: Seat(reader.u16()?), number: reader.u64()? };
+    let ticket = Ticket { read_session: ReadSession(reader.u16()?), number: reader.u64()? };
     let result = match reader.u8()? {
         APPLIED => {
             let reply = Reply::<Entry>::decode(&bytes.slice_ref(reader.bytes()?));
@@ -222,7 +223,7 @@ mod tests {
             again: vec![3],
             standing: Vec::new(),
         };
-        let origin = Origin { seat: Some(Seat(2)), ..Origin::default() };
+        let origin = Origin { read_session: Some(ReadSession(2)), ..Origin::default() };
         let run = CommandRun { origin, commands: vec![Command::Void], ..CommandRun::default() };
         let with_reads = Update { standing: vec![(3, run)], ..update.clone() };
         for message in
@@ -240,7 +241,9 @@ mod tests {
     fn replies_round_trip_and_truncated_ones_are_refused() {
         let results =
             [ReadResult::Applied(Reply::Nil), ReadResult::NotProposed, ReadResult::Unknown];
-        let reads = results.map(|result| (Ticket { seat: Seat(300), number: 9 }, result)).to_vec();
+        let reads = results
+            .map(|result| (Ticket { read_session: ReadSession(300), number: 9 }, result))
+            .to_vec();
         for answer in [
             WaitReply::Woken(Woken { hinted: vec![1, u64::MAX], reads: Vec::new() }),
             WaitReply::Woken(Woken { hinted: vec![1], reads }),

@@ -18,12 +18,12 @@ use tokio::time::Instant;
 use crate::limits::MESSAGE_BYTES;
 use crate::requests::queued::{RequestError, RunOutcome};
 use crate::requests::waits::message::{Message, ReadResult, Update, WaitReply, Woken};
-use crate::requests::waits::seats::{Seats, Ticket, Usage};
+use crate::requests::waits::read_sessions::{ReadSessions, Ticket, Usage};
 
-/// The largest reply that a shard keeps for a free seat.
+/// The largest reply that a shard keeps for a free read session.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-/// The size limit of a standing read. The standing reads of all seats then fit into one message.
+/// The size limit of a standing read. The standing reads of all read sessions then fit into one message.
 const STANDING_BYTES_MAX: usize = 2 << 10;
 
 /// The most new waits in one message.
@@ -94,7 +94,7 @@ pub(super) struct Sender {
 impl Sender {
     fn run_of(self, ticket: Ticket, command: Command) -> CommandRun {
         CommandRun {
-            origin: Origin { seat: Some(ticket.seat), ..self.origin },
+            origin: Origin { read_session: Some(ticket.read_session), ..self.origin },
             first: ticket.number,
             lowest_unanswered: ticket.number,
             splits: self.splits,
@@ -123,7 +123,7 @@ struct Epoch {
 pub(super) struct NodeWaits {
     open: BTreeMap<u64, OpenWait>,
     epoch: Epoch,
-    seats: Seats,
+    read_sessions: ReadSessions,
     /// The deadlines of withdrawals in their order, each with its wait. Some may have ended.
     withdrawals: VecDeque<(Instant, u64)>,
     woken: Vec<(u64, Wake)>,
@@ -226,7 +226,7 @@ impl NodeWaits {
         let add = pending.map(|(id, _)| *id).collect();
         self.epoch = Epoch { number: self.epoch.number.wrapping_add(1), add, ..Epoch::default() };
         self.open.values_mut().for_each(|open| open.sent = false);
-        self.seats.void_all();
+        self.read_sessions.void_all();
     }
 
     /// Takes the calls to send to the leader: voided tickets, changes to the waits, and a poll. No
@@ -234,7 +234,8 @@ impl NodeWaits {
     /// was current before this method ran, because it may start a new one.
     pub(super) fn take_calls(&mut self, sender: Sender) -> Vec<Call> {
         let void = |ticket| Call::Void(ticket, sender.run_of(ticket, Command::Void));
-        let mut calls: Vec<Call> = self.seats.take_to_void().into_iter().map(void).collect();
+        let mut calls: Vec<Call> =
+            self.read_sessions.take_to_void().into_iter().map(void).collect();
         let Epoch { add, done, again, is_updating, .. } = &self.epoch;
         let has_changes = !(add.is_empty() && done.is_empty() && again.is_empty());
         if has_changes && !is_updating {
@@ -243,7 +244,7 @@ impl NodeWaits {
         if !self.epoch.is_confirmed || self.epoch.is_polling {
             return calls;
         }
-        if !self.open.is_empty() || self.seats.is_any_taken() {
+        if !self.open.is_empty() || self.read_sessions.is_any_taken() {
             self.epoch.is_polling = true;
             calls.push(Call::Message(Message::Poll { epoch: self.epoch.number }));
         } else if !self.epoch.is_updating {
@@ -292,7 +293,7 @@ impl NodeWaits {
         let may_stand = sender.may_stand && open.sent && open.stage == Stage::Waiting;
         let is_small = |read: &&Command| read.approximate_bytes() <= STANDING_BYTES_MAX;
         let read = open.wait.standing.as_deref().filter(|_| may_stand).filter(is_small)?.clone();
-        let ticket = self.seats.take(id)?;
+        let ticket = self.read_sessions.take(id)?;
         open.stage = Stage::Standing(ticket);
         Some(sender.run_of(ticket, read))
     }
@@ -341,11 +342,11 @@ impl NodeWaits {
                     }
                 }
                 ReadResult::NotProposed => {
-                    if let Some(id) = self.seats.give_back(ticket, Usage::Unused) {
+                    if let Some(id) = self.read_sessions.give_back(ticket, Usage::Unused) {
                         self.end_read(id, ticket, Wake::Hint);
                     }
                 }
-                ReadResult::Unknown => self.seats.void(ticket),
+                ReadResult::Unknown => self.read_sessions.void(ticket),
             }
         }
     }
@@ -354,7 +355,7 @@ impl NodeWaits {
     fn applied(&mut self, ticket: Ticket, reply: Reply<Entry>) -> Option<u64> {
         let is_large = reply.approximate_bytes() > KEPT_BYTES_MAX;
         let usage = if is_large { Usage::UsedWithLargeReply } else { Usage::Used };
-        let id = self.seats.give_back(ticket, usage)?;
+        let id = self.read_sessions.give_back(ticket, usage)?;
         let wake = match reply {
             // The gateway finds the shard that has the key now.
             Reply::Refused(Refusal::ShardSplit | Refusal::Misplaced) => Wake::Hint,

@@ -150,7 +150,7 @@ impl ReadingConsumer<'_> {
         pending: &Pending,
     ) -> Result<(), Fault> {
         let Self { rules, now_ms, .. } = *self;
-        let fate = self.prospect().offered(progress.read, self.offer).fate(pending.position(id));
+        let fate = self.reader_view().offered(progress.read, self.offer).fate(pending.position(id));
         let place = self.group.order_mut().turns.first_place();
         self.free_places = self.group.free_places(rules, now_ms, 1);
         match fate.map_or(Ok(Retried::NoRoom), |fate| self.retry(progress.read, id, fate))? {

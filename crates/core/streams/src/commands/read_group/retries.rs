@@ -38,13 +38,14 @@ impl ReadingConsumer<'_> {
     ) -> Result<Vec<Delivered>, Fault> {
         let rules = self.rules;
         let unqueued_max = (ORDER_SCAN_MAX as usize / self.streams).max(1);
-        for id in self.prospect().offered(read, self.current_offer(read)).unqueued(unqueued_max) {
+        for id in self.reader_view().offered(read, self.current_offer(read)).unqueued(unqueued_max)
+        {
             self.group.line_up(id);
             self.keys_read += 1;
         }
-        let prospect = self.prospect().offered(read, self.current_offer(read));
-        let candidates = Vec::from_iter(prospect.pending().take(scans_max(entries_max)));
-        let has_rival = !candidates.is_empty() && !self.group.is_fair() && prospect.has_new();
+        let reader_view = self.reader_view().offered(read, self.current_offer(read));
+        let candidates = Vec::from_iter(reader_view.pending().take(scans_max(entries_max)));
+        let has_rival = !candidates.is_empty() && !self.group.is_fair() && reader_view.has_new();
         let mut blocks = BlockBudget::of_streams(self.streams);
         let mut delivered = Vec::new();
         let mut yielded_count = 0;

@@ -27,7 +27,7 @@ use super::group::Group;
 use super::pending::{CallDelivery, Pending};
 
 /// Takes the place of ACKWAIT in a group without one.
-const PATIENCE_MS: u64 = 30_000;
+const OFFER_TIMEOUT_MS: u64 = 30_000;
 
 /// The most calls, or deliveries of one call, that are examined for an offer.
 const EXAMINED_MAX: usize = 64;
@@ -151,15 +151,15 @@ impl Moment<'_> {
         if is_last_of_suspect { Holding::Suspect } else { Holding::Others }
     }
 
-    fn patience_ms(self) -> u64 {
-        self.group.ack_wait_ms().unwrap_or(PATIENCE_MS).max(1)
+    fn timeout_ms(self) -> u64 {
+        self.group.ack_wait_ms().unwrap_or(OFFER_TIMEOUT_MS).max(1)
     }
 
     /// Whether a last delivery has been waiting for one ACKWAIT in which no worker settled anything.
     fn is_deserted(self) -> bool {
         let due_ms = self.deadlines.next_ms(|fate, _| fate == Fate::DeliverLast);
         let since_ms = due_ms.map(|due_ms| due_ms.max(self.calls.worked_ms));
-        since_ms.is_some_and(|since_ms| since_ms.saturating_add(self.patience_ms()) <= self.now_ms)
+        since_ms.is_some_and(|since_ms| since_ms.saturating_add(self.timeout_ms()) <= self.now_ms)
     }
 
     /// The call that gets no entries until it holds none, because the last delivery of a suspect is due and
@@ -171,7 +171,7 @@ impl Moment<'_> {
             fate == Fate::DeliverLast && position.is_suspect && !self.group.awaits_turn(position)
         };
         let waited_ms = self.now_ms.checked_sub(self.deadlines.next_ms(is_suspect)?)?;
-        let round = (waited_ms / self.patience_ms()).saturating_add(1).ilog2() as usize;
+        let round = (waited_ms / self.timeout_ms()).saturating_add(1).ilog2() as usize;
         if !round.is_multiple_of(2) {
             return None;
         }

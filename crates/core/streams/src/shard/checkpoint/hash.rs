@@ -71,8 +71,8 @@ impl State {
         hasher.buffer.put_size(self.sessions.by_id.len());
         for (id, session) in &self.sessions.by_id {
             hasher.buffer.put_number(id.node.0);
-            if let Some(seat) = id.seat {
-                hasher.buffer.put_number(seat.0.into());
+            if let Some(read_session) = id.read_session {
+                hasher.buffer.put_number(read_session.0.into());
             }
             hasher.buffer.put_number(session.incarnation.count);
             hasher.buffer.put_u64_le(session.incarnation.random);

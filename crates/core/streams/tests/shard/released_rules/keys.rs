@@ -117,7 +117,8 @@ impl Run<'_> {
         self.now_ms += self.random.below(2);
         let stamp = Stamp { now_ms: self.now_ms };
         let command = self.command();
-        let origin = Origin { node: NodeId(1), seat: None, incarnation: Incarnation::default() };
+        let origin =
+            Origin { node: NodeId(1), read_session: None, incarnation: Incarnation::default() };
         let mut state = std::mem::take(&mut self.shard.state);
         state.admit(&origin, sequence, sequence);
         let restriction = self.restriction();

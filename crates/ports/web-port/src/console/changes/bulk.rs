@@ -11,7 +11,7 @@ use port_common::range::Cursor;
 use port_common::rights::Operation;
 use streams::command::{Command, SettlementCommand, StreamCommand};
 use streams::limits::REDRIVE_ENTRIES_MAX;
-use streams::{ReadStory, Texts};
+use streams::{DeadLetterMetadata, Texts};
 
 use super::change::{Next, backend_for};
 use super::form;
@@ -155,7 +155,8 @@ impl<'a> Job<'a> {
     ) -> Result<BulkState, CallFailure> {
         let filter = self.visit.filter();
         // Any stream can be opened as one of dead letters. Its ordinary entries must stay.
-        let matches = |fields: &Texts| ReadStory::of(fields).is_some() && filter.matches(fields);
+        let matches =
+            |fields: &Texts| DeadLetterMetadata::of(fields).is_some() && filter.matches(fields);
         let cursor = Cursor::new(self.key.clone(), before.next, self.until);
         let scanned = scan(reader, cursor, REDRIVE_ENTRIES_MAX as usize, matches).await?;
         let ids: Vec<EntryId> = scanned.found.iter().map(|(id, _)| *id).collect();

@@ -12,7 +12,7 @@ use port_common::failure::CallFailure;
 use port_common::metrics::figures::GroupFigures;
 use port_common::range::Cursor;
 use port_common::rights::Operation;
-use streams::{ReadStory, Texts};
+use streams::{DeadLetterMetadata, Texts};
 
 use super::entry::may_redrive;
 use super::stream::{continue_button, is_search_unfinished, search_result};
@@ -127,8 +127,8 @@ impl Subject<'_> {
     async fn reasons(&self, backend: &Backend) -> Result<Markup, CallFailure> {
         let mut counts: BTreeMap<String, u64> = BTreeMap::new();
         let count_and_skip = |letter: &Texts| {
-            if let Some(story) = ReadStory::of(letter) {
-                *counts.entry(reasons::headline(&story.reason)).or_default() += 1;
+            if let Some(metadata) = DeadLetterMetadata::of(letter) {
+                *counts.entry(reasons::headline(&metadata.reason)).or_default() += 1;
             }
             false
         };
@@ -215,7 +215,7 @@ impl Subject<'_> {
                 (form::selector(id))
                 a href=(Link::entry(&self.key, id)) { (when) }
             }
-            td { (entry_and_story(letter)) }
+            td { (entry_and_metadata(letter)) }
             td.number {
                 @if may_redrive(self.visit, &self.key) { button formaction=(redrive) { "Redrive" } }
             }
@@ -223,15 +223,15 @@ impl Subject<'_> {
     }
 }
 
-/// Renders a dead letter's original fields and its story, the record of why it failed. The story may be
+/// Renders a dead letter's original fields and its metadata, the record of why it failed. The metadata may be
 /// missing, because any entry can be appended to a dead-letter stream.
-fn entry_and_story(letter: &Texts) -> Markup {
-    let Some(story) = ReadStory::of(letter) else { return fields::preview(letter) };
+fn entry_and_metadata(letter: &Texts) -> Markup {
+    let Some(metadata) = DeadLetterMetadata::of(letter) else { return fields::preview(letter) };
     html! {
-        (fields::preview(&story.fields))
+        (fields::preview(&metadata.fields))
         p.muted {
-            span.tag.bad { bdi { (reasons::headline(&story.reason)) } } " "
-            (sentences::story(&story))
+            span.tag.bad { bdi { (reasons::headline(&metadata.reason)) } } " "
+            (sentences::metadata(&metadata))
         }
     }
 }

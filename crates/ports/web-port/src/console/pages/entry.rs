@@ -11,7 +11,7 @@ use port_common::rights::{self, Operation};
 use streams::controls::Holds;
 use streams::query::Query;
 use streams::reply::{GroupStatus, Reply};
-use streams::{ReadStory, Texts};
+use streams::{DeadLetterMetadata, Texts};
 
 use super::group::lag;
 use super::holds::{self, Blocked};
@@ -47,8 +47,8 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let entry = found.clone().ok().flatten();
     let subject = Subject { visit, key, id, entry };
     match found {
-        Ok(Some(entry)) => match ReadStory::of(&entry) {
-            Some(story) => Ok(subject.dead_letter_page(&story)),
+        Ok(Some(entry)) => match DeadLetterMetadata::of(&entry) {
+            Some(metadata) => Ok(subject.dead_letter_page(&metadata)),
             None => subject.page(subject.actions(), fields::all(&entry)).await,
         },
         Ok(None) => {
@@ -90,11 +90,11 @@ impl Subject<'_> {
         Ok(page.below(Link::stream(&self.key), &self.key))
     }
 
-    fn dead_letter_page(&self, story: &ReadStory) -> Page {
+    fn dead_letter_page(&self, metadata: &DeadLetterMetadata) -> Page {
         let body = html! {
             div.actions #actions { (self.dead_letter_actions()) }
-            (parts::card("story", "Why it was given up", self.story(story)))
-            (self.fields_card(fields::all(&story.fields)))
+            (parts::card("metadata", "Why it was given up", self.metadata(metadata)))
+            (self.fields_card(fields::all(&metadata.fields)))
         };
         let page = Page::new(View::DeadLetters, self.id.to_string(), body);
         page.below(Link::dead_letters(&self.key), &self.key)
@@ -124,14 +124,14 @@ impl Subject<'_> {
         }
     }
 
-    fn story(&self, story: &ReadStory) -> Markup {
+    fn metadata(&self, metadata: &DeadLetterMetadata) -> Markup {
         let age = units::age(self.id, self.visit.now_ms);
         html! {
             p {
-                (sentences::story(story))
+                (sentences::metadata(metadata))
                 @if !age.is_empty() { " That was " (age) "." }
             }
-            p { "Reason: " (reasons::with_lines(&story.reason)) }
+            p { "Reason: " (reasons::with_lines(&metadata.reason)) }
             p.muted { "A redrive hands the entry to that group again, and deletes this letter." }
         }
     }
@@ -237,11 +237,12 @@ impl Subject<'_> {
         if !self.visit.client.may_use(Operation::RangeBack, dead_letter_key) {
             return Ok(unknown);
         }
-        let is_its_story =
-            |it: ReadStory| it.stream == self.key && it.id == self.id && it.group == group;
+        let is_its_metadata =
+            |it: DeadLetterMetadata| it.stream == self.key && it.id == self.id && it.group == group;
         let backend = self.visit.client.doing(Operation::RangeBack)?;
         let cursor = Cursor::back_from(dead_letter_key.clone(), None);
-        let is_its_letter = |letter: &Texts| ReadStory::of(letter).is_some_and(is_its_story);
+        let is_its_letter =
+            |letter: &Texts| DeadLetterMetadata::of(letter).is_some_and(is_its_metadata);
         let scanned = scan(&backend, cursor, 1, is_its_letter).await?;
         Ok(match (scanned.found.first(), scanned.next) {
             (Some((letter, _)), _) => given_up(&Link::entry(dead_letter_key, letter)),

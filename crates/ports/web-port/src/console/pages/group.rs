@@ -88,7 +88,7 @@ pub(super) fn lag(group: &GroupStatus) -> u64 {
 }
 
 /// When the group will have caught up, by its trend.
-fn outlook(trend: &Aged<u64>) -> String {
+fn forecast(trend: &Aged<u64>) -> String {
     let (Some(&(elapsed, before)), Some(&(_, lag))) = (trend.first(), trend.last()) else {
         return String::new();
     };
@@ -143,7 +143,7 @@ impl Subject<'_> {
         let points: Aged<f64> = trend.iter().map(|(age, lag)| (*age, *lag as f64)).collect();
         html! {
             (chart("Lag", &points, |lag| units::count(lag as u64)))
-            p { (outlook(&trend)) }
+            p { (forecast(&trend)) }
         }
     }
 
@@ -294,7 +294,7 @@ mod tests {
     #[test]
     fn the_time_to_catch_up_follows_from_the_trend() {
         let of = |seconds, before, now| {
-            outlook(&vec![(Duration::from_secs(seconds), before), (Duration::ZERO, now)])
+            forecast(&vec![(Duration::from_secs(seconds), before), (Duration::ZERO, now)])
         };
         assert_eq!(of(10, 1100, 1000), "At this pace it catches up in 100 s.");
         assert_eq!(of(10, 1000, 1025), "It is falling behind, by 2.5 entries a second.");

@@ -1,7 +1,7 @@
 //! Says in words why an entry waits, why it was given up, and what a policy or a retention does.
 
 use maud::{Markup, html};
-use streams::ReadStory;
+use streams::DeadLetterMetadata;
 use streams::limits::DELIVERIES_MAX;
 use streams::policy::{Due, Fate, Policy, Retention};
 use streams::reply::{GroupStatus, PendingStatus};
@@ -61,8 +61,8 @@ fn next(entry: &PendingStatus, group: &GroupStatus) -> String {
 
 /// Renders the origin of a dead letter: which group gave up which entry, after how many deliveries, and which
 /// consumer had the entry last.
-pub(crate) fn story(story: &ReadStory) -> Markup {
-    let ReadStory { stream, id, group, consumer, deliveries, .. } = story;
+pub(crate) fn metadata(metadata: &DeadLetterMetadata) -> Markup {
+    let DeadLetterMetadata { stream, id, group, consumer, deliveries, .. } = metadata;
     let deliveries = deliveries.map(deliveries_text);
     html! {
         a href=(Link::group(stream, group)) { (names::shown(group)) }

@@ -9,7 +9,7 @@ use futures::TryStreamExt;
 use tests::client::{Client, http_get};
 use tests::cluster::{Cluster, Node};
 use tests::machine::descriptors;
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 use tests::{grpc, wait};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;

@@ -9,7 +9,7 @@ use std::thread;
 use resp::Value;
 use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::patience::HANG_LIMIT;
+use tests::timeouts::HANG_LIMIT;
 
 use super::{LIMIT_BYTES, check_peaks, hoard_up_to, limited_to};
 

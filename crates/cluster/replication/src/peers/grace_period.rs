@@ -7,11 +7,11 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 #[derive(Default)]
-pub(crate) struct Patience {
+pub(crate) struct GracePeriod {
     until: Mutex<Option<Instant>>,
 }
 
-impl Patience {
+impl GracePeriod {
     /// Makes this node tolerate a silent leader for at least `by` from now.
     pub(crate) fn extend(&self, by: Duration) {
         let mut until = self.until.lock();

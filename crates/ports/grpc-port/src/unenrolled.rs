@@ -20,7 +20,7 @@ pub const NOT_ENROLLED: &str = "NOT_ENROLLED";
 const CONNECTIONS_MAX: usize = 256;
 
 /// Serves until `stopping` is cancelled, and then asks the clients to connect anew.
-pub async fn serve_lobby(
+pub async fn serve_unenrolled(
     listener: TcpListener,
     tls: Policy,
     obstacle: watch::Receiver<Option<Obstacle>>,

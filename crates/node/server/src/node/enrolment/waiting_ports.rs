@@ -27,7 +27,7 @@ pub(super) fn open(
     for listener in [share(&listeners.resp)?, share(&listeners.resp_cluster)?] {
         tokio::spawn(stopping.clone().run_until_cancelled_owned(close_connections(listener)));
     }
-    tokio::spawn(grpc_port::serve_lobby(share(&listeners.grpc)?, tls, obstacle, stopping));
+    tokio::spawn(grpc_port::serve_unenrolled(share(&listeners.grpc)?, tls, obstacle, stopping));
     Ok(guard)
 }
 

@@ -1,4 +1,4 @@
-//! The story of a dead letter: six fields behind the entry's own, which say where it came from and
+//! The metadata of a dead letter: six fields behind the entry's own, which say where it came from and
 //! why its group gave it up.
 
 use base::EntryId;
@@ -14,7 +14,7 @@ const NAMES: [&str; 6] =
 
 /// The fields that a dead letter gets in addition to the entry's own: where the entry came from, and why
 /// its group gave it up.
-pub(super) struct Story<'a> {
+pub(super) struct NewMetadata<'a> {
     pub(super) stream: &'a [u8],
     pub(super) id: EntryId,
     pub(super) group: &'a [u8],
@@ -24,13 +24,14 @@ pub(super) struct Story<'a> {
     pub(super) reason: &'a [u8],
 }
 
-impl Story<'_> {
+impl NewMetadata<'_> {
     /// The fields of the dead letter for an entry with these fields. Under rules V10 this
-    /// story replaces any that the entry has: it may be a dead letter itself, or a copy of one.
+    /// metadata replaces any that the entry has: it may be a dead letter itself, or a copy of one.
     pub(super) fn behind(&self, fields: &Texts, rules: Rules) -> Texts {
         let id = self.id.to_string();
         // A rejection that had to wait for the dead-letter stream has overwritten the count.
-        let is_unknown = rules.has(Behaviour::SingleStory) && self.deliveries == DELIVERIES_MAX;
+        let is_unknown =
+            rules.has(Behaviour::ReplacedMetadata) && self.deliveries == DELIVERIES_MAX;
         let deliveries = if is_unknown { String::new() } else { self.deliveries.to_string() };
         let values = [
             self.stream,
@@ -40,26 +41,26 @@ impl Story<'_> {
             deliveries.as_bytes(),
             self.reason,
         ];
-        let story = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
-        if rules.has(Behaviour::SingleStory) {
-            Texts::of(content(fields).chain(story))
+        let metadata = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
+        if rules.has(Behaviour::ReplacedMetadata) {
+            Texts::of(content(fields).chain(metadata))
         } else {
-            Texts::of(fields.iter().chain(story))
+            Texts::of(fields.iter().chain(metadata))
         }
     }
 }
 
-/// The names and values of an entry, without those of any story.
+/// The names and values of an entry, without those of any metadata.
 fn content(fields: &Texts) -> impl Iterator<Item = &[u8]> + Clone {
     let pairs = fields.iter().step_by(2).zip(fields.iter().skip(1).step_by(2));
-    let own = pairs.filter(|(name, _)| !NAMES.iter().any(|story| story.as_bytes() == *name));
+    let own = pairs.filter(|(name, _)| !NAMES.iter().any(|metadata| metadata.as_bytes() == *name));
     own.flat_map(|(name, value)| [name, value])
 }
 
-/// The story read from a dead letter's fields: where the entry came from, and why its group gave it
+/// The metadata read from a dead letter's fields: where the entry came from, and why its group gave it
 /// up.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReadStory {
+pub struct DeadLetterMetadata {
     pub stream: Bytes,
     pub id: EntryId,
     pub group: Bytes,
@@ -67,27 +68,27 @@ pub struct ReadStory {
     pub consumer: Bytes,
     pub deliveries: Option<u64>,
     pub reason: Bytes,
-    /// The fields before the story. There are none if the entry consisted of another story.
+    /// The fields before the metadata. There are none if the entry consisted of earlier metadata.
     pub fields: Texts,
 }
 
-impl ReadStory {
-    /// Parses the story from an entry's fields; `None` if the entry is not a dead letter.
+impl DeadLetterMetadata {
+    /// Parses the metadata from an entry's fields; `None` if the entry is not a dead letter.
     pub fn of(all: &Texts) -> Option<Self> {
         Self::read(all, Rules::NEWEST)
     }
 
-    /// Parses the story (origin and cause) from an entry's fields; `None` if the entry is no dead
+    /// Parses the metadata from an entry's fields; `None` if the entry is no dead
     /// letter.
     pub(super) fn read(all: &Texts, rules: Rules) -> Option<Self> {
         let own = all.count().checked_sub(2 * NAMES.len())?;
-        let story = all.iter().skip(own);
-        let has_story = story.clone().step_by(2).eq(NAMES.map(str::as_bytes));
-        if !has_story || (own == 0 && !rules.has(Behaviour::SingleStory)) {
+        let metadata = all.iter().skip(own);
+        let has_metadata = metadata.clone().step_by(2).eq(NAMES.map(str::as_bytes));
+        if !has_metadata || (own == 0 && !rules.has(Behaviour::ReplacedMetadata)) {
             return None;
         }
         // Copies: an event keeps them, and a slice would keep the whole block.
-        let mut values = story.skip(1).step_by(2).map(Bytes::copy_from_slice);
+        let mut values = metadata.skip(1).step_by(2).map(Bytes::copy_from_slice);
         let stream = values.next()?;
         let id = id_of(&values.next()?)?;
         let group = values.next()?;

@@ -39,7 +39,7 @@ pub(super) enum State {
 }
 
 /// Answers the enrolment requests that other nodes send to this node.
-pub(super) struct Desk {
+pub(super) struct Responder {
     /// A random number that distinguishes this process from any other with the same node name.
     pub(super) token: u64,
     cluster_name: String,
@@ -54,7 +54,7 @@ pub(super) struct Desk {
     waiting: Mutex<BTreeMap<String, Instant>>,
 }
 
-impl Desk {
+impl Responder {
     pub(super) fn new(
         config: &Config,
         enrolment: &Enrolment,
@@ -188,7 +188,7 @@ impl Desk {
     }
 }
 
-impl Answerer for Desk {
+impl Answerer for Responder {
     fn answer(&self, question: Question) -> BoxFuture<'_, Answer> {
         Box::pin(async move {
             if let Err(obstacle) = self.authenticate(&question) {

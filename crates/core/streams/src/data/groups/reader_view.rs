@@ -1,5 +1,5 @@
 //! What a reader gets next from a group. Reads, their previews and the waking of blocked readers all ask
-//! [`Prospect::upcoming`], so they can't disagree. Nothing here changes the group or reads a block.
+//! [`ReaderView::upcoming`], so they can't disagree. Nothing here changes the group or reads a block.
 
 use std::iter::once_with;
 
@@ -42,7 +42,7 @@ enum Wanted {
 
 /// A group as one reader finds it at one moment.
 #[derive(Clone, Copy)]
-pub(crate) struct Prospect<'a> {
+pub(crate) struct ReaderView<'a> {
     stream: &'a Stream,
     group: &'a Group,
     rules: Rules,
@@ -53,19 +53,19 @@ pub(crate) struct Prospect<'a> {
     has_place: bool,
 }
 
-impl<'a> Prospect<'a> {
-    /// The prospect of a reader that takes whatever the policy delivers.
+impl<'a> ReaderView<'a> {
+    /// The view of a reader that takes whatever the policy delivers.
     pub(crate) fn new(stream: &'a Stream, group: &'a Group, rules: Rules, now_ms: u64) -> Self {
         let has_place = group.free_places(rules, now_ms, 1) > 0;
         Self { stream, group, rules, now_ms, wanted: Wanted::Due, has_place, offer: Offer::ALL }
     }
 
-    /// Adapts the prospect to the options of `read`, and to the group's offer for its receiver.
+    /// Adapts the view to the options of `read`, and to the group's offer for its receiver.
     pub(crate) fn of(self, read: &ReadGroup) -> Self {
         self.offered(read, self.group.offer(self.rules, read.receiver, self.now_ms))
     }
 
-    /// The prospect of a read whose offer is known.
+    /// The view of a read whose offer is known.
     pub(crate) fn offered(self, read: &ReadGroup, offer: Offer) -> Self {
         let wanted = match read.claim_idle_ms {
             Some(min_idle_ms) => Wanted::Idle { min_idle_ms },
@@ -128,7 +128,7 @@ impl<'a> Prospect<'a> {
         })
     }
 
-    /// The pending entries with which [`Prospect::upcoming`] begins.
+    /// The pending entries with which [`ReaderView::upcoming`] begins.
     pub(crate) fn pending(self) -> impl Iterator<Item = (EntryId, Fate)> + use<'a> {
         self.upcoming().map_while(|next| match next {
             Next::Pending(id, fate) => Some((id, fate)),
