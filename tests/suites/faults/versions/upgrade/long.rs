@@ -1,5 +1,7 @@
 //! Each released program in one cluster with this one, until the upgrade is finished.
 
+mod elections;
+
 use std::path::Path;
 
 use anyhow::anyhow;
@@ -17,6 +19,8 @@ use super::{
 use crate::versions::released::{
     EIGHTH, FIFTH, FIRST, FOURTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD,
 };
+
+const RELEASES: [Release; 8] = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH];
 
 /// Sends random requests whose effect differs between the rules, and waits until all replicas agree.
 fn use_policies(cluster: &Cluster, seed: u64) {
@@ -89,9 +93,7 @@ fn switch(cluster: &mut Cluster, index: usize, program: &Path, writers: &Writers
 #[test]
 #[ignore = "only in the long form"]
 fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
-    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
-        .into_iter()
-        .for_each(upgrade_and_downgrade);
+    RELEASES.into_iter().for_each(upgrade_and_downgrade);
 }
 
 fn upgrade_and_downgrade(release: Release) {
@@ -195,9 +197,7 @@ fn start_by_mistake_on_all_nodes(release: Release) {
 #[test]
 #[ignore = "only in the long form"]
 fn released_data_is_upgraded_and_downgraded_under_clients_of_every_port() {
-    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
-        .into_iter()
-        .for_each(upgrade_and_downgrade_stored);
+    RELEASES.into_iter().for_each(upgrade_and_downgrade_stored);
 }
 
 fn upgrade_and_downgrade_stored(release: Release) {
