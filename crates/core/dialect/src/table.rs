@@ -2,53 +2,15 @@
 
 mod collections;
 mod keys;
+mod row;
 mod stream;
 
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use streams::command::{Command, ReadGroup};
-use streams::query::Query;
 
-use crate::commands::xread::MayBlock;
-use crate::protocol::arguments::Args;
-use crate::protocol::error::SyntaxError;
-use crate::spec::{Doc, Flags, Keys, Spec};
-
-/// One row of the command table: a command's description and its parser.
-#[derive(Clone, Copy)]
-pub struct Row {
-    pub spec: Spec,
-    pub parser: Parser,
-}
-
-/// How the arguments of a command become a request to a shard.
-#[derive(Clone, Copy)]
-pub enum Parser {
-    Read(fn(Args<'_>) -> Result<Query, SyntaxError>),
-    Write(fn(Args<'_>) -> Result<Command, SyntaxError>),
-    /// XREAD: a query that may block.
-    ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
-    /// XREADGROUP: a command that may block.
-    ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),
-    /// The command has only subcommands. `help` has the lines of its HELP reply.
-    Container {
-        subcommands: &'static [Row],
-        help: &'static [&'static str],
-    },
-}
-
-/// The parameters are the columns of the tables. [`Spec`] explains them.
-const fn row(
-    name: &'static str,
-    arity: i32,
-    keys: Keys,
-    flags: Flags,
-    parser: Parser,
-    doc: &'static Doc,
-) -> Row {
-    Row { spec: Spec { name, container: None, arity, keys, flags, doc }, parser }
-}
+use crate::spec::Spec;
+pub use row::{Parser, Row};
 
 /// All commands on keys, sorted by name.
 pub static COMMANDS: LazyLock<Vec<Row>> = LazyLock::new(|| {

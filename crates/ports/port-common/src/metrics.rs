@@ -4,6 +4,7 @@
 mod busiest;
 mod disk;
 mod facts;
+mod failed_calls;
 pub mod figures;
 mod groups;
 mod losses;
@@ -11,6 +12,7 @@ mod meter;
 mod metric;
 mod observations;
 mod page;
+mod read_streams;
 mod refusals;
 mod series;
 mod subjects;
@@ -21,6 +23,7 @@ mod troubles;
 pub use busiest::Busiest;
 pub use disk::TimedDisk;
 pub use facts::{Facts, resident_bytes};
+pub use failed_calls::observe_failure;
 pub use groups::{Groups, reached_pending_max};
 pub use meter::Meter;
 pub use observations::{
@@ -32,7 +35,7 @@ pub use observations::{
     observe_good_backup,
 };
 pub use page::page;
-pub use refusals::{observe_connection_refused, observe_error_reply, observe_failure};
+pub use refusals::{observe_connection_refused, observe_error_reply};
 pub use subjects::Port;
 use table::METRICS;
 use text::Page;

@@ -1,111 +1,103 @@
-//! The table of all commands, each with its [`Spec`] and its handler. Connections, COMMAND, arity
+//! The table of all commands, each with its [`Spec`](dialect::spec::Spec) and its handler. Connections, COMMAND, arity
 //! errors and the manual all read it: there is no second list of commands.
 
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use dialect::commands::xread::MayBlock;
-use dialect::protocol::arguments::Args;
 use dialect::protocol::error::{Echo, SyntaxError};
-use dialect::spec::flags::NONE;
-use dialect::spec::{Doc, DocGroup, Flags, Keys, Spec, doc};
-use dialect::table::Parser;
-use streams::command::{Command, ReadGroup};
-use streams::query::Query;
+use dialect::spec::Keys::None as NoKeys;
+use dialect::spec::flags::{ADMIN, MANAGES, NONE};
+use dialect::spec::{DocGroup, doc};
 
-use crate::commands::config::SettingsChange;
-use crate::commands::wait::WaitRequest;
-use crate::commands::{self, acl};
-use crate::dispatch::defaults::DefaultsRequest;
-use crate::dispatch::slot_keys::SlotQuery;
-use crate::session::HandlerContext;
-use crate::shared::port::PortState;
+use crate::commands::acl;
+use row::Handler::{Container, Local, Users};
+pub(crate) use row::{Control, Handler, LocalHandler, Row};
+use row::{help, row};
 
 mod command;
 mod own;
 pub(crate) mod permissions;
+mod row;
 pub(crate) mod script_rights;
 mod subcommands;
 mod unsupported;
 
-/// One command.
-#[derive(Clone, Copy)]
-pub(crate) struct Row {
-    pub(crate) spec: Spec,
-    pub(crate) handler: Handler,
-}
-
-/// How a command is executed.
-#[derive(Clone, Copy)]
-pub(crate) enum Handler {
-    /// The connection replies at once.
-    Local(LocalHandler),
-    /// The shards answer a query, behind a read barrier.
-    Read(fn(Args<'_>) -> Result<Query, SyntaxError>),
-    /// The shards apply a command from their log.
-    Write(fn(Args<'_>) -> Result<Command, SyntaxError>),
-    /// EVAL and its relatives: a command that depends on the scripts that this node knows.
-    Script(fn(&PortState, Args<'_>) -> Result<Command, SyntaxError>),
-    /// XREAD: a query that may block.
-    ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
-    /// XREADGROUP: a command that may block, and that writes a log entry only if it delivers
-    /// entries.
-    ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),
-    /// WAIT: waits for the followers of the shards that the connection wrote to.
-    WaitReplicas(fn(Args<'_>) -> Result<WaitRequest, SyntaxError>),
-    /// CONFIG SET: changes settings of this node, and through the meta group those of the whole
-    /// cluster.
-    Configure(fn(&PortState, Args<'_>) -> Result<SettingsChange, SyntaxError>),
-    /// Parses a change of the cluster's users.
-    Users(fn(&PortState, Args<'_>) -> Result<acl::Change, SyntaxError>),
-    /// Lists or changes the cluster's defaults by key prefix.
-    Defaults(fn(Args<'_>) -> Result<DefaultsRequest, SyntaxError>),
-    /// Reads the keys of one slot.
-    ReadSlot(fn(Args<'_>) -> Result<SlotQuery, SyntaxError>),
-    /// MULTI, EXEC and their relatives: the connection's transaction.
-    Transaction(Control),
-    /// The command has only these subcommands.
-    Container(&'static [Row]),
-}
-
-/// Runs a command and writes its reply.
-pub(crate) type LocalHandler = fn(&mut HandlerContext<'_>, Args<'_>) -> Result<(), SyntaxError>;
-
-/// The commands that control a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Control {
-    Multi,
-    Exec,
-    Discard,
-    Watch,
-    Unwatch,
-}
-
-/// The parameters are the columns of the tables. [`Spec`] explains them.
-const fn row(
-    name: &'static str,
-    arity: i32,
-    keys: Keys,
-    flags: Flags,
-    handler: Handler,
-    doc: &'static Doc,
-) -> Row {
-    Row { spec: Spec { name, container: None, arity, keys, flags, doc }, handler }
-}
-
-/// The row of a container's HELP.
-const fn help(handler: LocalHandler) -> Row {
-    const DOC: Doc = doc(DocGroup::Server, "5.0.0", "O(1)", "Lists the subcommands.");
-    row("HELP", 2, Keys::None, NONE, Local(handler), &DOC)
-}
-
-use Handler::{Container, Local, Read, Script, Write};
-
 /// The rows of this port and those of the dialect.
 static COMMANDS: LazyLock<&[Row]> = LazyLock::new(|| {
     let parsed = dialect::table::COMMANDS.iter().map(Row::of_dialect);
-    arranged(own::ROWS.iter().copied().chain(parsed), None)
+    arranged(own::ROWS.iter().chain(READING_THE_TABLE).copied().chain(parsed), None)
 });
+
+/// The commands whose handlers read this table.
+#[rustfmt::skip]
+static READING_THE_TABLE: &[Row] = &[
+    row("ACL", -2, NoKeys, NONE, Container(ACL),
+        &doc(DocGroup::Server, "6.0.0", "Depends on the subcommand", "Container for commands about users.")),
+    row("COMMAND", -1, NoKeys, NONE, Container(COMMAND),
+        &doc(DocGroup::Server, "2.8.13", "O(N) in the number of commands", "Describes all commands.")),
+];
+
+#[rustfmt::skip]
+static ACL: &[Row] = &[
+    row("CAT", -2, NoKeys, NONE, Local(acl::categories),
+        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of commands",
+            "Lists the command categories, or the commands of one category.")
+            .with_syntax("[<category>]")),
+    row("DELUSER", -3, NoKeys, MANAGES, Users(acl::delete_users),
+        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Deletes users and closes their connections.")
+            .with_syntax("<name> [<name> ...]")
+            .with_differences("it applies to the whole cluster, and cannot be in a transaction.")),
+    row("DRYRUN", -4, NoKeys, ADMIN, Local(permissions::dry_run),
+        &doc(DocGroup::Server, "7.0.0", "O(1)", "Says whether a user may send a request.")
+            .with_syntax("<name> <command> [<argument> ...]")),
+    row("GENPASS", -2, NoKeys, NONE, Local(acl::new_password),
+        &doc(DocGroup::Server, "6.0.0", "O(1)", "Returns a random password.")
+            .with_syntax("[<bits>]")),
+    row("GETUSER", 3, NoKeys, ADMIN, Local(acl::get_user),
+        &doc(DocGroup::Server, "6.0.0", "O(1)", "Describes a user.")
+            .with_syntax("<name>")
+            .with_differences("passwords from `security.password_file` are not listed, nor is `sanitize-payload` unless a rule has set it.")),
+    help(acl::help),
+    row("LIST", 2, NoKeys, ADMIN, Local(acl::list),
+        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Lists the users and their permissions.")),
+    row("LOG", -2, NoKeys, MANAGES, Local(acl::log),
+        &doc(DocGroup::Server, "6.0.0", "O(1)", "Lists recent denials and failed logins.")
+            .with_syntax("[<count>|RESET]")
+            .with_differences("it has the denials of this node, those of gRPC and HTTP too.")),
+    row("SAVE", 2, NoKeys, ADMIN, Local(acl::save),
+        &doc(DocGroup::Server, "6.0.0", "O(1)", "Does nothing: users are always on disk.")),
+    row("SETUSER", -3, NoKeys, MANAGES, Users(permissions::set_user),
+        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Creates a user, or changes its rules.")
+            .with_syntax("<name> [<rule> ...]")
+            .with_differences("it applies to the whole cluster, and cannot be in a transaction. See [users](../operations/security.md#users).")),
+    row("USERS", 2, NoKeys, ADMIN, Local(acl::users),
+        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Lists the names of the users.")),
+    row("WHOAMI", 2, NoKeys, NONE, Local(acl::who_am_i),
+        &doc(DocGroup::Server, "6.0.0", "O(1)", "Returns the user of this connection.")),
+];
+
+#[rustfmt::skip]
+static COMMAND: &[Row] = &[
+    row("COUNT", 2, NoKeys, NONE, Local(command::count),
+        &doc(DocGroup::Server, "2.8.13", "O(1)", "Returns the number of commands.")),
+    row("DOCS", -2, NoKeys, NONE, Local(command::docs),
+        &doc(DocGroup::Server, "7.0.0", "O(N) in the number of commands", "Returns documentation about commands.")
+            .with_syntax("[<command> ...]")),
+    row("GETKEYS", -3, NoKeys, NONE, Local(command::get_keys),
+        &doc(DocGroup::Server, "2.8.13", "O(N) in the number of arguments", "Returns the keys of a request.")
+            .with_syntax("<command> [<argument> ...]")),
+    row("GETKEYSANDFLAGS", -3, NoKeys, NONE, Local(command::get_keys_and_flags),
+        &doc(DocGroup::Server, "7.0.0", "O(N) in the number of arguments",
+            "Returns the keys of a request, and how the command uses them.")
+            .with_syntax("<command> [<argument> ...]")),
+    help(command::help),
+    row("INFO", -2, NoKeys, NONE, Local(command::info),
+        &doc(DocGroup::Server, "2.8.13", "O(N) in the number of commands", "Returns the arity, flags and key positions of commands.")
+            .with_syntax("[<command> ...]")),
+    row("LIST", -2, NoKeys, NONE, Local(command::list),
+        &doc(DocGroup::Server, "7.0.0", "O(N) in the number of commands", "Lists the names of commands.")
+            .with_syntax("[FILTERBY MODULE <name>|ACLCAT <category>|PATTERN <pattern>]")),
+];
 
 /// Sorts rows and their subcommands by name, and sets each subcommand's `container` to the name of its parent
 /// command.
@@ -180,53 +172,6 @@ fn unknown_subcommand(container: &'static str, name: &[u8]) -> SyntaxError {
 /// The row with this name, ignoring case.
 pub(crate) fn lookup(rows: &'static [Row], name: &[u8]) -> Option<&'static Row> {
     rows.binary_search_by(|row| row.spec.cmp_name(name)).ok().map(|at| &rows[at])
-}
-
-impl Row {
-    fn of_dialect(parsed: &dialect::table::Row) -> Self {
-        let handler = match parsed.parser {
-            Parser::Read(parse) => Read(parse),
-            Parser::Write(parse) => Write(parse),
-            Parser::ReadStreams(parse) => Handler::ReadStreams(parse),
-            Parser::ReadGroup(parse) => Handler::ReadGroup(parse),
-            Parser::Container { subcommands, .. } => {
-                let help = help(commands::help::of_dialect);
-                Container(
-                    Vec::from_iter(subcommands.iter().map(Self::of_dialect).chain([help])).leak(),
-                )
-            }
-        };
-        Self { spec: parsed.spec, handler }
-    }
-
-    /// The subcommands of a container such as XGROUP; empty for any other command.
-    pub(crate) fn subcommands(&self) -> &'static [Row] {
-        match self.handler {
-            Container(subcommands) => subcommands,
-            _ => &[],
-        }
-    }
-
-    /// Whether a client in the subscribed state of RESP2 may send this command.
-    pub(crate) fn is_for_subscribers(&self) -> bool {
-        let name = self.spec.name;
-        name.ends_with("SUBSCRIBE") || matches!(name, "PING" | "QUIT" | "RESET")
-    }
-
-    /// Whether the command changes something or sends messages to other clients.
-    pub(crate) fn writes(&self) -> bool {
-        self.changes_keys() || self.spec.publishes()
-    }
-
-    /// Whether it may change keys.
-    fn changes_keys(&self) -> bool {
-        let is_proposed = matches!(self.handler, Write(_) | Script(_) | Handler::ReadGroup(_));
-        is_proposed && !self.is_read_only_script()
-    }
-
-    fn is_read_only_script(&self) -> bool {
-        matches!(self.handler, Script(_)) && self.spec.name.ends_with("_RO")
-    }
 }
 
 #[cfg(test)]

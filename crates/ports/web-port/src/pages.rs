@@ -11,7 +11,7 @@ use port_common::access::Access;
 use port_common::access::denials::FAILED_LOGIN;
 use port_common::backend::Backend;
 use port_common::metrics::figures::Figures;
-use port_common::metrics::{Busiest, Facts, Groups, Meter, STARTED_AT};
+use port_common::metrics::{Busiest, Facts, Groups, STARTED_AT};
 use port_common::shards::PortShards;
 use shard_api::board::ProblemBoard;
 use shard_api::problem::Diagnosis;
@@ -82,7 +82,7 @@ impl Pages {
 
     /// Sets the node once it has opened its data.
     pub fn open(&self, node: Arc<dyn Management>) {
-        let meter = Meter { groups: self.groups.clone(), busiest: self.busiest.clone() };
+        let meter = self.groups.meter(self.busiest.clone());
         let shards = PortShards::new(node.clone(), meter);
         // Also where the console is off: that of another node may be on.
         let figures = self.figures_source(&node);

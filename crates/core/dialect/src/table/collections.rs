@@ -1,7 +1,7 @@
 //! The rows of the commands on hashes, lists, sets and sorted sets.
 
-use super::Parser::{Read, Write};
-use super::{Row, row};
+use super::row::Parser::{Read, Write};
+use super::row::{Row, row};
 use crate::commands::{hash, list, members, sorted, zrange};
 use crate::spec::Keys::{At, Both, From};
 use crate::spec::flags::{FAST, FAST_OOM, NONE, OOM};

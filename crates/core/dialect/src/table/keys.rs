@@ -1,7 +1,7 @@
 //! The rows of the commands on strings, and on keys of any type.
 
-use super::Parser::{Read, Write};
-use super::{Row, row};
+use super::row::Parser::{Read, Write};
+use super::row::{Row, row};
 use crate::commands::{expire, keys, rename, scan, set, string};
 use crate::spec::Keys::{At, Both, From, None as NoKeys, Pairs};
 use crate::spec::flags::{AUDITED, FAST, FAST_OOM, NONE, OOM};

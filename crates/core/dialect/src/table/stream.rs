@@ -1,7 +1,7 @@
 //! The rows of the commands on streams.
 
-use super::Parser::{Container, Read, ReadGroup, ReadStreams, Write};
-use super::{Row, row};
+use super::row::Parser::{Container, Read, ReadGroup, ReadStreams, Write};
+use super::row::{Row, row};
 use crate::commands::{
     xack, xadd, xaddall, xautoclaim, xcfgset, xclaim, xdel, xdelex, xextend, xgroup, xgroup_pause,
     xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread, xschedule, xsetid, xtrim,

@@ -9,6 +9,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Clock, Feature, NodeId, ShardId};
@@ -21,7 +22,10 @@ use streams::quotas::QuotaUsage;
 use streams::reply::{GroupStatus, Reply};
 use streams::{Activity, KeyType};
 
+use super::busiest::Busiest;
 use super::losses::Losses;
+use super::meter::Meter;
+use super::read_streams::ReadStreams;
 use super::refusals::{self, Cause};
 use super::subjects::Name;
 use super::text::name_label;
@@ -41,14 +45,13 @@ const STREAMS_PER_REFRESH: u64 = 1_000;
 #[derive(Debug, Default)]
 pub struct Groups {
     inner: Mutex<Inner>,
+    pub(super) read_streams: Arc<ReadStreams>,
     dead_letters: DeadLetterCounts,
 }
 
 #[derive(Debug, Default)]
 struct Inner {
     shown: BTreeMap<Name, Backlog>,
-    /// Streams whose groups were read through this node since the last refresh.
-    read: BTreeSet<Bytes>,
     /// For each shard that this node leads.
     scans: BTreeMap<ShardId, Scan>,
     troubles: Troubles,
@@ -108,13 +111,9 @@ struct Found {
 }
 
 impl Groups {
-    /// Notes that a group of this stream was read through this node, for the next refresh.
-    pub fn note(&self, key: &Bytes) {
-        let mut inner = self.inner.lock();
-        if inner.read.len() < GROUPS_MAX && !inner.read.contains(key) {
-            // A copy, since `key` is a slice that keeps its whole request in memory.
-            inner.read.insert(Bytes::copy_from_slice(key));
-        }
+    /// A meter whose group reads the next refresh looks at.
+    pub fn meter(&self, busiest: Arc<Busiest>) -> Meter {
+        Meter { read_streams: self.read_streams.clone(), busiest }
     }
 
     /// Reads the consumer groups of the shards that this node leads, and keeps those that are farthest
@@ -218,7 +217,7 @@ impl Groups {
     ) -> (BTreeSet<Bytes>, Vec<ShardId>) {
         let mut streams = {
             let mut inner = self.inner.lock();
-            let mut streams = std::mem::take(&mut inner.read);
+            let mut streams = self.read_streams.take();
             streams.extend(inner.shown.keys().map(|(key, _)| key.clone()));
             inner.scans.retain(|shard, _| led.contains(shard));
             streams

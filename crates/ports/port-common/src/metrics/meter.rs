@@ -7,15 +7,15 @@ use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::query::Query;
 
 use super::busiest::Busiest;
-use super::groups::Groups;
 use super::observations::observer_of;
+use super::read_streams::ReadStreams;
 use super::refusals::observe_outcome;
 
 /// All ports of a node share one meter, so they are counted alike.
 #[derive(Clone, Default)]
 pub struct Meter {
-    pub groups: Arc<Groups>,
-    pub busiest: Arc<Busiest>,
+    pub(super) read_streams: Arc<ReadStreams>,
+    pub(super) busiest: Arc<Busiest>,
 }
 
 impl Meter {
@@ -28,7 +28,7 @@ impl Meter {
         command.count_appends(|key, count| self.busiest.note(key, count));
         match &command {
             Command::Delivery(DeliveryCommand::Read(read)) => self.note_group_read(read),
-            Command::Delivery(DeliveryCommand::Fetch(fetch)) => self.groups.note(&fetch.key),
+            Command::Delivery(DeliveryCommand::Fetch(fetch)) => self.read_streams.note(&fetch.key),
             _ => {}
         }
         let observer = observer_of(&command);
@@ -48,6 +48,6 @@ impl Meter {
     }
 
     fn note_group_read(&self, read: &ReadGroup) {
-        read.streams.iter().for_each(|(key, _)| self.groups.note(key));
+        read.streams.iter().for_each(|(key, _)| self.read_streams.note(key));
     }
 }

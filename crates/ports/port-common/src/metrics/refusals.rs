@@ -13,7 +13,6 @@ use streams::reply::Reply;
 use streams::scripting::ScriptRefusal;
 
 use super::subjects::{Name, Port};
-use crate::failure::{CallFailure, Code};
 
 /// The most reasons of one port, and the longest one. Scripts choose their own codes of errors.
 const REASONS_MAX: usize = 256;
@@ -174,20 +173,13 @@ pub fn observe_connection_refused(port: Port) {
     REFUSALS[Cause::Connections as usize].fetch_add(1, Ordering::Relaxed);
 }
 
-/// Counts an error that a client of gRPC or HTTP gets.
-pub fn observe_failure(port: Port, failure: &CallFailure) {
-    // These two have problems of their own, which say more.
-    let is_reported = matches!(failure.reason(), "BACKLOG_FULL" | "TOO_MANY_CONNECTIONS");
-    count_error(port, failure.reason(), failure.code() == Code::ResourceExhausted && !is_reported);
-}
-
 /// Counts an error reply of RESP by its code, which is its first word.
 pub fn observe_error_reply(text: &str) {
     let code = text.split(' ').next().unwrap_or_default();
     count_error(Port::Resp, code, SHORTAGES_OF_RESP.contains(&code));
 }
 
-fn count_error(port: Port, reason: &str, is_shortage: bool) {
+pub(super) fn count_error(port: Port, reason: &str, is_shortage: bool) {
     let mut all = ERRORS[port as usize].lock();
     if let Some(errors) = all.get_mut(reason) {
         errors.count += 1;

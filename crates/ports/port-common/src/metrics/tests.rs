@@ -140,7 +140,7 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
     assert!(text.contains(&format!("{oldest}\"g\"}} 4999\n")), "a pending entry: {text}");
     assert!(text.contains(&format!("{oldest}\"h\"}} 4998\n")), "an undelivered entry: {text}");
     shards.update_status(|status| status.shards = vec![led_by(2)]);
-    groups.note(&Bytes::from_static(b"s"));
+    groups.read_streams.note(&Bytes::from_static(b"s"));
     groups.refresh(&backend, |_, _| None, &clock).await;
     assert!(!render(None, &groups).contains("weir_group_lag_entries{"), "two nodes show it");
 }
@@ -149,6 +149,6 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
 fn a_noted_stream_does_not_keep_its_request_in_memory() {
     let request = Bytes::from(vec![b'x'; 1 << 20]);
     let groups = Groups::default();
-    groups.note(&request.slice(0..3));
+    groups.read_streams.note(&request.slice(0..3));
     assert!(request.is_unique());
 }

@@ -19,12 +19,14 @@ use fake_shards::sample::{self, NOW};
 use port_common::shards::PortShards;
 use resp::{Protocol, ReplyParser, RequestParser, Value, Writer};
 use shard_api::Outcome;
+use streams::command::Command;
 use streams::command::{self, DeliveryCommand, Step};
 
-use super::Handler::{Configure, Transaction};
+use super::Handler::{Configure, Read, Script, Transaction, Write};
 use super::*;
 use crate::dispatch::PendingAnswer;
 use crate::session::ClientState;
+use crate::session::HandlerContext;
 use crate::shared::clients::Client;
 use crate::shared::options::{Options, PortMode};
 use crate::shared::port::PortState;
@@ -161,7 +163,7 @@ impl<'a> Checker<'a> {
                 (PendingAnswer::read_slot(&self.shards, parse(args)?), ReplyForm::NullArray)
             }
             Handler::Defaults(parse) => return parse(args).map(drop),
-            Handler::Users(parse) => return parse(&self.port, args).map(drop),
+            Users(parse) => return parse(&self.port, args).map(drop),
             Transaction(_) | Container(_) => return Ok(()),
         };
         let reply = answered(call).expect("a state that answers");

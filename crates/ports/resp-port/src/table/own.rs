@@ -4,16 +4,15 @@ use dialect::spec::Keys::{From, None as NoKeys};
 use dialect::spec::flags::{ADMIN, BLOCKING, FAST, MANAGES, NO_AUTH, NONE};
 use dialect::spec::{DocGroup, Keys, ONLY_WEIR, doc};
 
-use super::Handler::{Container, Local, Script, Transaction, WaitReplicas};
-use super::{Control, Row, row, subcommands};
+use super::row::Handler::{Container, Local, Script, Transaction, WaitReplicas};
+use super::row::{Control, Row, row};
+use super::subcommands;
 use crate::commands::{cluster, connection, info, pubsub, script, server, wait};
 
 const OF_SCRIPT: Keys = Keys::Counted { at: 2, step: 1 };
 
 #[rustfmt::skip]
 pub(super) static ROWS: &[Row] = &[
-    row("ACL", -2, NoKeys, NONE, Container(subcommands::ACL),
-        &doc(DocGroup::Server, "6.0.0", "Depends on the subcommand", "Container for commands about users.")),
     row("ASKING", 1, NoKeys, FAST, Local(cluster::asking),
         &doc(DocGroup::Cluster, "3.0.0", "O(1)", "Does nothing: slots never move between shards.")),
     row("AUTH", -2, NoKeys, NO_AUTH, Local(connection::auth),
@@ -26,8 +25,6 @@ pub(super) static ROWS: &[Row] = &[
         &doc(DocGroup::Connection, "2.4.0", "Depends on the subcommand", "Container for commands about connections.")),
     row("CLUSTER", -2, NoKeys, NONE, Container(subcommands::CLUSTER),
         &doc(DocGroup::Cluster, "3.0.0", "Depends on the subcommand", "Container for commands about the cluster.")),
-    row("COMMAND", -1, NoKeys, NONE, Container(subcommands::COMMAND),
-        &doc(DocGroup::Server, "2.8.13", "O(N) in the number of commands", "Describes all commands.")),
     row("CONFIG", -2, NoKeys, NONE, Container(subcommands::CONFIG),
         &doc(DocGroup::Server, "2.0.0", "Depends on the subcommand", "Container for commands about settings.")),
     row("DEBUG", -2, NoKeys, ADMIN, Container(subcommands::DEBUG),

@@ -4,51 +4,11 @@ use dialect::spec::Keys::{At, None as NoKeys};
 use dialect::spec::flags::{ADMIN, AUDITED, FAST, MANAGES, NONE};
 use dialect::spec::{DocGroup, ONLY_WEIR, doc};
 
-use super::Handler::{Configure, Defaults, Local, Read, ReadSlot, Users};
-use super::{Row, command, help, permissions, row};
+use super::row::Handler::{Configure, Defaults, Local, Read, ReadSlot};
+use super::row::{Row, help, row};
 use crate::commands::{
-    acl, client, cluster, config, latency, object, pubsub, script, sentinel, server, slowlog,
-    xdefaults,
+    client, cluster, config, latency, object, pubsub, script, sentinel, server, slowlog, xdefaults,
 };
-
-#[rustfmt::skip]
-pub(super) static ACL: &[Row] = &[
-    row("CAT", -2, NoKeys, NONE, Local(acl::categories),
-        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of commands",
-            "Lists the command categories, or the commands of one category.")
-            .with_syntax("[<category>]")),
-    row("DELUSER", -3, NoKeys, MANAGES, Users(acl::delete_users),
-        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Deletes users and closes their connections.")
-            .with_syntax("<name> [<name> ...]")
-            .with_differences("it applies to the whole cluster, and cannot be in a transaction.")),
-    row("DRYRUN", -4, NoKeys, ADMIN, Local(permissions::dry_run),
-        &doc(DocGroup::Server, "7.0.0", "O(1)", "Says whether a user may send a request.")
-            .with_syntax("<name> <command> [<argument> ...]")),
-    row("GENPASS", -2, NoKeys, NONE, Local(acl::new_password),
-        &doc(DocGroup::Server, "6.0.0", "O(1)", "Returns a random password.")
-            .with_syntax("[<bits>]")),
-    row("GETUSER", 3, NoKeys, ADMIN, Local(acl::get_user),
-        &doc(DocGroup::Server, "6.0.0", "O(1)", "Describes a user.")
-            .with_syntax("<name>")
-            .with_differences("passwords from `security.password_file` are not listed, nor is `sanitize-payload` unless a rule has set it.")),
-    help(acl::help),
-    row("LIST", 2, NoKeys, ADMIN, Local(acl::list),
-        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Lists the users and their permissions.")),
-    row("LOG", -2, NoKeys, MANAGES, Local(acl::log),
-        &doc(DocGroup::Server, "6.0.0", "O(1)", "Lists recent denials and failed logins.")
-            .with_syntax("[<count>|RESET]")
-            .with_differences("it has the denials of this node, those of gRPC and HTTP too.")),
-    row("SAVE", 2, NoKeys, ADMIN, Local(acl::save),
-        &doc(DocGroup::Server, "6.0.0", "O(1)", "Does nothing: users are always on disk.")),
-    row("SETUSER", -3, NoKeys, MANAGES, Users(permissions::set_user),
-        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Creates a user, or changes its rules.")
-            .with_syntax("<name> [<rule> ...]")
-            .with_differences("it applies to the whole cluster, and cannot be in a transaction. See [users](../operations/security.md#users).")),
-    row("USERS", 2, NoKeys, ADMIN, Local(acl::users),
-        &doc(DocGroup::Server, "6.0.0", "O(N) in the number of users", "Lists the names of the users.")),
-    row("WHOAMI", 2, NoKeys, NONE, Local(acl::who_am_i),
-        &doc(DocGroup::Server, "6.0.0", "O(1)", "Returns the user of this connection.")),
-];
 
 #[rustfmt::skip]
 pub(super) static CLIENT: &[Row] = &[
@@ -135,29 +95,6 @@ pub(super) static CLUSTER: &[Row] = &[
     row("SLOTS", 2, NoKeys, NONE, Local(cluster::slots),
         &doc(DocGroup::Cluster, "3.0.0", "O(N) in the number of shards", "Lists ranges of slots with their nodes.")
             .with_differences("a node can lead some slots and follow for others. If no leader is reachable, the node names itself: it answers once there is a leader.")),
-];
-
-#[rustfmt::skip]
-pub(super) static COMMAND: &[Row] = &[
-    row("COUNT", 2, NoKeys, NONE, Local(command::count),
-        &doc(DocGroup::Server, "2.8.13", "O(1)", "Returns the number of commands.")),
-    row("DOCS", -2, NoKeys, NONE, Local(command::docs),
-        &doc(DocGroup::Server, "7.0.0", "O(N) in the number of commands", "Returns documentation about commands.")
-            .with_syntax("[<command> ...]")),
-    row("GETKEYS", -3, NoKeys, NONE, Local(command::get_keys),
-        &doc(DocGroup::Server, "2.8.13", "O(N) in the number of arguments", "Returns the keys of a request.")
-            .with_syntax("<command> [<argument> ...]")),
-    row("GETKEYSANDFLAGS", -3, NoKeys, NONE, Local(command::get_keys_and_flags),
-        &doc(DocGroup::Server, "7.0.0", "O(N) in the number of arguments",
-            "Returns the keys of a request, and how the command uses them.")
-            .with_syntax("<command> [<argument> ...]")),
-    help(command::help),
-    row("INFO", -2, NoKeys, NONE, Local(command::info),
-        &doc(DocGroup::Server, "2.8.13", "O(N) in the number of commands", "Returns the arity, flags and key positions of commands.")
-            .with_syntax("[<command> ...]")),
-    row("LIST", -2, NoKeys, NONE, Local(command::list),
-        &doc(DocGroup::Server, "7.0.0", "O(N) in the number of commands", "Lists the names of commands.")
-            .with_syntax("[FILTERBY MODULE <name>|ACLCAT <category>|PATTERN <pattern>]")),
 ];
 
 #[rustfmt::skip]

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use dialect::protocol::arguments::args;
 
-use super::Handler::Transaction;
+use super::Handler::{Read, Script, Transaction, Write};
 use super::*;
-use Keys::{At, From};
+use dialect::spec::Keys::{self, At, From};
 
 #[test]
 fn names_are_sorted_unique_and_upper_case() {
