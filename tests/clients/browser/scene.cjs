@@ -61,7 +61,7 @@ async function redriveIt(page) {
   const order = page.url();
   await follow(page, "Open the dead letter");
   const metadata = /billing gave up entry .* of orders after \d+ deliver.*card declined/s;
-  await page.locator("#metadata", { hasText: metadata }).waitFor();
+  await page.locator("#story", { hasText: metadata }).waitFor();
   await checkAccessibility(page);
   await press(page, "Redrive");
   await see(page, "Redrove 1 entry.");

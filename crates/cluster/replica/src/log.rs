@@ -9,7 +9,7 @@ use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
 
 use base::planted::{Bug, is_planted};
 use base::{NodeId, ShardId};
-use futures::stream::{self, Stream, StreamExt, TryStreamExt};
+use futures::stream::{self, Stream, TryStreamExt};
 use journal::{Done, Journal, ReadError, Record, WriteError};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -182,7 +182,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             let chunk = stream::iter(entries.into_iter().map(Ok));
             Ok(Some((chunk, (log, rest))))
         });
-        chunks.try_flatten().boxed()
+        chunks.try_flatten()
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

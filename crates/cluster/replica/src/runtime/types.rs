@@ -170,11 +170,16 @@ pub fn decode_entry(term: u64, index: u64, kind: u8, payload: Bytes) -> Result<E
 /// Encodes a vote.
 pub fn encode_vote(vote: &Vote) -> Bytes {
     let mut out = BytesMut::with_capacity(VOTE_BYTES);
+    put_vote(vote, &mut out);
+    out.freeze()
+}
+
+/// Appends an encoded vote.
+pub fn put_vote(vote: &Vote, out: &mut BytesMut) {
     out.put_u8(VERSION);
     out.put_u64_le(vote.leader_id.term);
     out.put_u64_le(vote.leader_id.voted_for);
     out.put_u8(u8::from(vote.committed));
-    out.freeze()
 }
 
 /// Decodes a vote that [`encode_vote`] encoded.

@@ -71,8 +71,7 @@ impl<S> AppendStream<S>
 where
     S: Stream<Item = Append> + Unpin,
 {
-    /// Opens no session yet: the first request does. openraft backs off only after an error that
-    /// the stream yields. An earlier error would make it retry at once, for ever.
+    /// Opens no session yet: the first request does.
     pub(crate) fn new(target: Target, followers: &Followers, input: S) -> Self {
         let deadline = Box::pin(tokio::time::sleep(target.timeout));
         let may_delay = target.lane == Lane::Log && !target.shard.is_meta();

@@ -2,8 +2,8 @@
 //! one atomic switch. A call is answered before its chunks are written, so the next ones arrive
 //! meanwhile. A snapshot is never whole in memory. `snapshot_send` describes the messages.
 //!
-//! While a snapshot is installed, its group receives no appends (openraft #2116). Otherwise
-//! openraft could read a log entry that overtook the switch after that entry was purged.
+//! While a snapshot is installed, its group receives no appends, which it could not apply, and answers no reads from its own
+//! replica.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -311,30 +311,11 @@ async fn install(group: &RaftGroup, vote: Vote, snapshot: Snapshot) -> Result<Vo
     let stopped = group.feed.stop();
     // Waits until earlier appends are answered. If the peer is too slow, their replies are lost.
     drop(timeout(DRAIN_TIMEOUT, stopped.drained()).await);
-    commit_if_in_log(group, vote, &meta).await?;
     let installed = group.raft.install_full_snapshot(vote, snapshot).await;
     drop(stopped);
     let response = installed?;
     tracing::info!(shard = %group.shard, at = ?meta.last_log_id, "a snapshot is installed");
     Ok(response.vote)
-}
-
-/// Commits the snapshot's last entry if the log already has it, so that openraft ignores the
-/// snapshot. The log can be that long because of appends that were still in flight when the leader
-/// chose to send a snapshot. If openraft installed it, it would apply no later entry of the log until
-/// a new one arrives.
-///
-/// This is an empty append that the leader could have sent itself. Its reply is not needed: a
-/// conflict is the usual case, and openraft checks the vote again for the snapshot.
-async fn commit_if_in_log(
-    group: &RaftGroup,
-    vote: Vote,
-    meta: &SnapshotMeta,
-) -> Result<(), ServeError> {
-    let last = meta.last_log_id;
-    let append = wire::Append { vote, prev_log_id: last, entries: Vec::new(), leader_commit: last };
-    drop(group.raft.append_entries(append).await?);
-    Ok(())
 }
 
 #[cfg(test)]

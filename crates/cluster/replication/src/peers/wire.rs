@@ -21,7 +21,7 @@ use openraft::raft::{
 };
 use replica::runtime::types::{
     DecodeError, FieldReader, LogId, SnapshotMeta, TypeConfig, VOTE_BYTES, Vote, decode_entry,
-    decode_vote, encode_log_id, encode_payload, encode_stored_membership, encode_vote,
+    decode_vote, encode_log_id, encode_payload, encode_stored_membership, put_vote,
 };
 
 pub(crate) type Append = AppendEntriesRequest<TypeConfig>;
@@ -29,7 +29,7 @@ pub(crate) type Appended = AppendResult<TypeConfig>;
 
 pub(crate) fn encode_append(append: &Append) -> (Bytes, Vec<Bytes>) {
     let mut head = BytesMut::with_capacity(64 + 21 * append.entries.len());
-    head.put_slice(&encode_vote(&append.vote));
+    put_vote(&append.vote, &mut head);
     encode_log_id(append.prev_log_id.as_ref(), &mut head);
     encode_log_id(append.leader_commit.as_ref(), &mut head);
     head.put_u32_le(u32::try_from(append.entries.len()).expect("few entries in a request"));
@@ -77,7 +77,7 @@ pub(crate) fn encode_appended(appended: &Appended) -> Bytes {
         }
         Err(AppendError::HigherVote(vote)) => {
             out.put_u8(3);
-            out.put_slice(&encode_vote(vote));
+            put_vote(vote, &mut out);
         }
     }
     out.freeze()
@@ -120,7 +120,7 @@ impl Candidacy {
 
 pub(crate) fn encode_vote_request(request: &VoteRequest<TypeConfig>) -> Bytes {
     let mut out = BytesMut::with_capacity(40);
-    out.put_slice(&encode_vote(&request.vote));
+    put_vote(&request.vote, &mut out);
     encode_log_id(request.last_log_id.as_ref(), &mut out);
     out.put_u8(u8::from(request.leadership_transfer_from.is_some()));
     out.freeze()
@@ -136,7 +136,7 @@ pub(crate) fn decode_vote_request(bytes: &[u8]) -> Result<Candidacy, DecodeError
 
 pub(crate) fn encode_vote_response(response: &VoteResponse<TypeConfig>) -> Bytes {
     let mut out = BytesMut::with_capacity(40);
-    out.put_slice(&encode_vote(&response.vote));
+    put_vote(&response.vote, &mut out);
     out.put_u8(u8::from(response.vote_granted));
     encode_log_id(response.last_log_id.as_ref(), &mut out);
     out.freeze()
@@ -153,7 +153,7 @@ pub(crate) fn decode_vote_response(bytes: &[u8]) -> Result<VoteResponse<TypeConf
 
 pub(crate) fn encode_transfer(request: &TransferLeaderRequest<TypeConfig>) -> Bytes {
     let mut out = BytesMut::with_capacity(48);
-    out.put_slice(&encode_vote(request.from_leader()));
+    put_vote(request.from_leader(), &mut out);
     out.put_u64_le(*request.to_node_id());
     encode_log_id(request.last_log_id(), &mut out);
     out.freeze()
@@ -176,8 +176,8 @@ pub(crate) fn encode_transferred(response: &TransferLeaderResponse<TypeConfig>) 
         Ok(()) => out.put_u8(0),
         Err(TransferLeaderError::VoteChanged { expected, actual }) => {
             out.put_u8(1);
-            out.put_slice(&encode_vote(expected));
-            out.put_slice(&encode_vote(actual));
+            put_vote(expected, &mut out);
+            put_vote(actual, &mut out);
         }
         Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
             out.put_u8(2);
@@ -210,7 +210,7 @@ pub(crate) fn decode_transferred(
 
 pub(crate) fn encode_snapshot(vote: &Vote, meta: &SnapshotMeta) -> Bytes {
     let mut out = BytesMut::with_capacity(128);
-    out.put_slice(&encode_vote(vote));
+    put_vote(vote, &mut out);
     encode_log_id(meta.last_log_id.as_ref(), &mut out);
     encode_stored_membership(&meta.last_membership, &mut out);
     out.freeze()

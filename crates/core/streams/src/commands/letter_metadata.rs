@@ -68,7 +68,7 @@ pub struct DeadLetterMetadata {
     pub consumer: Bytes,
     pub deliveries: Option<u64>,
     pub reason: Bytes,
-    /// The fields before the metadata. There are none if the entry consisted of earlier metadata.
+    /// The fields before the metadata. There are none if the entry consisted only of earlier metadata.
     pub fields: Texts,
 }
 

@@ -29,7 +29,7 @@
 //! "r" stream u64 piece u64                a piece of a stream that is being restored
 //! "r" stream 255                          how far that is, under rules V11
 //! "x" node u64                            the session of a gateway
-//! "x" node u64 read session u16           one of its read sessions
+//! "x" node u64 session u16                one of its read sessions
 //! ```
 //! Numbers are big-endian, so that the keys have the order of the numbers.
 

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! update   3, update, ids of the waits, length u32, batch with a run for each
-//! reply    4, hinted ids, count u32, each: read session u16, number u64, result
+//! reply    4, hinted ids, count u32, each: session u16, number u64, result
 //! result   1, length u32, reply | 2 | 3
 //! ```
 

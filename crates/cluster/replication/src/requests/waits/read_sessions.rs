@@ -2,7 +2,7 @@
 //! shard that carries one standing read at a time. This module does no I/O.
 //!
 //! A read session is in use from the moment at which its number is handed to a leader until the node knows what
-//! became of it. Either that leader says so, or the node *voids* the number: it sends a command that
+//! became of that number. Either that leader says so, or the node *voids* the number: it sends a command that
 //! does nothing under it. Whichever of the two commands is first in the log counts, and its reply
 //! answers both.
 

@@ -93,7 +93,7 @@ impl Subject<'_> {
     fn dead_letter_page(&self, metadata: &DeadLetterMetadata) -> Page {
         let body = html! {
             div.actions #actions { (self.dead_letter_actions()) }
-            (parts::card("metadata", "Why it was given up", self.metadata(metadata)))
+            (parts::card("story", "Why it was given up", self.metadata(metadata)))
             (self.fields_card(fields::all(&metadata.fields)))
         };
         let page = Page::new(View::DeadLetters, self.id.to_string(), body);
