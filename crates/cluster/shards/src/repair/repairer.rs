@@ -16,6 +16,7 @@ use bytes::Bytes;
 use replica::fork::is_unfinished_fork;
 use replica::machine::Broken;
 use replica::machine::data::Data;
+use replica::repair::archived::first_unreadable;
 use replica::state::Replica;
 use replication::peers::router::Router;
 use replication::peers::router::call::{Content, IncomingCall, Method};
@@ -212,14 +213,18 @@ impl Repairer<'_> {
         unrepaired.entries = entries_in(storage, replica, &unrepaired.blocks).await?;
         let moved_on = self.moved_on(storage, replica, needed).await?;
         let tried = replica.clone();
+        let has_write_offs = meta.has_write_offs();
         let dry_run = move || tried.follow_write_offs(&meta).and_then(|()| tried.dry_run());
-        let Some(stopped_at) = storage.offload().run(dry_run).await? else {
+        if let Some(stopped_at) = storage.offload().run(dry_run).await? {
+            // The next round asks whether peers have moved beyond this part, too.
+            shards.need_part(shard, stopped_at);
+            unrepaired.stuck_after = replica.applied().map(|applied| applied.index);
+        } else if has_write_offs || are_readable(storage, shard, needed).await? {
             self.unrepaired.retain(|other| other != shard);
             return Ok(Remedy::Done);
-        };
-        // The next round asks whether peers have moved beyond this part, too.
-        shards.need_part(shard, stopped_at);
-        unrepaired.stuck_after = replica.applied().map(|applied| applied.index);
+        }
+        // Even if the log needs no lost part: a follower applies an entry before it has synced it, so it may get the
+        // entry again that has ended it.
         self.unrepaired.set(shard, unrepaired);
         Ok(if moved_on.is_empty() { Remedy::Waits } else { Remedy::CopyFrom(moved_on) })
     }
@@ -313,6 +318,13 @@ impl Repairer<'_> {
         left.append(&mut keys);
         Ok(has_none)
     }
+}
+
+async fn are_readable(storage: &Storage, shard: ShardId, keys: &[Bytes]) -> Result<bool, Broken> {
+    let store = storage.store().clone();
+    let keys = keys.to_vec();
+    let lost = storage.offload().run(move || first_unreadable(&*store, shard, &keys)).await?;
+    Ok(lost.is_none())
 }
 
 async fn lost_keys(storage: &Storage, shard: ShardId, after: Bytes) -> Result<Vec<Bytes>, Broken> {

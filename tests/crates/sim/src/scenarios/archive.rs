@@ -169,9 +169,6 @@ fn a_replica_is_not_replaced_from_peers_that_have_lost_the_same_block() {
         }
         cluster.start(node).await.unwrap();
         assert_eq!(cluster.failure(node, 20).await.exit_code(), 2);
-        // A follower may apply a committed entry before it has synced it. If the power cut took the trim
-        // from the node's log, the node would start, receive the trim and end again, instead of waiting.
-        sleep(Duration::from_secs(1)).await;
         cluster.crash(node);
         cluster.start(node).await.unwrap();
         sleep(Duration::from_secs(10)).await;
