@@ -215,16 +215,18 @@ impl Repairer<'_> {
         let tried = replica.clone();
         let has_write_offs = meta.has_write_offs();
         let dry_run = move || tried.follow_write_offs(&meta).and_then(|()| tried.dry_run());
-        if let Some(stopped_at) = storage.offload().run(dry_run).await? {
-            // The next round asks whether peers have moved beyond this part, too.
-            shards.need_part(shard, stopped_at);
-            unrepaired.stuck_after = replica.applied().map(|applied| applied.index);
-        } else if has_write_offs || are_readable(storage, shard, needed).await? {
+        let stopped_at = storage.offload().run(dry_run).await?;
+        // A dry run that passes is not enough. A follower applies an entry before it has synced it, so the log may lack the
+        // entry that has ended the node. The leader would send it again.
+        if stopped_at.is_none() && (has_write_offs || are_readable(storage, shard, needed).await?) {
             self.unrepaired.retain(|other| other != shard);
             return Ok(Remedy::Done);
         }
-        // Even if the log needs no lost part: a follower applies an entry before it has synced it, so it may get the
-        // entry again that has ended it.
+        if let Some(part) = stopped_at {
+            // The next round asks whether peers have moved beyond this part, too.
+            shards.need_part(shard, part);
+            unrepaired.stuck_after = replica.applied().map(|applied| applied.index);
+        }
         self.unrepaired.set(shard, unrepaired);
         Ok(if moved_on.is_empty() { Remedy::Waits } else { Remedy::CopyFrom(moved_on) })
     }
