@@ -595,11 +595,13 @@ class SilentNode(grpc.GenericRpcHandler):
     def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
         is_tail = details.method.endswith("/Tail")
 
-        def answer(_requests: object, context: grpc.ServicerContext) -> Iterator[bytes]:
+        def answer(requests: Iterator[bytes], context: grpc.ServicerContext) -> Iterator[bytes]:
+            # As a node does. If a call ends while grpc.aio still writes to it, that replaces its status by INTERNAL.
+            next(requests)
             self.calls_count += 1
             if self.calls_count == 2:
                 context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
-            if self.calls_count == 3:
+            if self.calls_count >= 3:
                 context.abort(grpc.StatusCode.PERMISSION_DENIED, "the third call")
             ended = threading.Event()
             context.add_callback(ended.set)
