@@ -34,6 +34,8 @@ pub(crate) const FORMAT_QUOTAS: u32 = 13;
 pub(crate) const FORMAT_NO_OVERLAP: u32 = 14;
 /// The first cluster format version with appends to several streams, access tokens and `ExpireStream`.
 pub(crate) const FORMAT_APPLICATIONS: u32 = 16;
+/// The first cluster format version with outcomes, cancellations and priorities of jobs.
+pub(crate) const FORMAT_JOBS: u32 = 17;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -116,7 +118,7 @@ impl Client {
             "the cluster's format is {used}, and this needs {needed}: upgrade all nodes, then run \
              `weir upgrade finish`"
         );
-        Err(Error::Refused(Detail { reason: "FORMAT_TOO_OLD".to_owned(), ..Detail::new(message) }))
+        Err(Error::Refused(Detail::because("FORMAT_TOO_OLD", message)))
     }
 
     /// Returns whether the current node reports itself ready.

@@ -25,6 +25,7 @@ use weir_proto::v1::streams_client::StreamsClient;
 
 use crate::gate::Gates;
 use crate::spans::Tracing;
+use crate::wait_queues::WaitQueues;
 use crate::{Error, limits};
 use clusters::{KnownClusters, NodeChannel};
 use methods::KnownMethods;
@@ -60,6 +61,7 @@ pub(crate) struct Inner {
     /// The newest format that the cluster has reported. It is never lowered.
     pub(crate) format: AtomicU32,
     pub(crate) gates: Gates,
+    pub(crate) wait_queues: WaitQueues,
     builder: Builder,
     /// Runs the connections.
     runtime: Handle,
@@ -182,6 +184,7 @@ impl Builder {
             timeout,
             format: AtomicU32::new(0),
             gates: Gates::default(),
+            wait_queues: WaitQueues::default(),
             builder: self,
             runtime: Handle::current(),
         })))

@@ -1,5 +1,6 @@
 //! `Consumer`: the deliveries of a group as a stream, limited by credit.
 
+mod held;
 mod task;
 
 use std::pin::Pin;

@@ -51,6 +51,9 @@ pub struct Holds {
     /// Whether the group has no consumer, or has entries that none has asked for in 5 s. Only
     /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) tells.
     pub no_worker: bool,
+    /// With [`JobOptions::priority_by`](crate::JobOptions::priority_by), how many of the blocked entries have each level,
+    /// from 5 down to 1.
+    pub blocked_by_level: Vec<u64>,
 }
 
 /// The backlog of one key in a group whose keys take turns: the entries that the group has read and not
@@ -144,6 +147,7 @@ impl From<v1::Holds> for Holds {
             largest_keys: holds.largest_keys.into_iter().map(KeyBacklog::from).collect(),
             pending_full: holds.pending_full,
             no_worker: holds.no_worker,
+            blocked_by_level: holds.blocked_by_level,
         }
     }
 }

@@ -45,6 +45,10 @@ impl Declaration {
         self.with(option, |policy| set(policy.quotas.get_or_insert_default()))
     }
 
+    fn with_job_option(self, option: &str, set: impl FnOnce(&mut v1::JobOptions)) -> Self {
+        self.with(option, |policy| set(policy.job_options.get_or_insert_default()))
+    }
+
     /// Sets how long a consumer may take to settle a delivery. A new group has 30 s.
     pub fn ack_wait(self, wait: Duration) -> Self {
         self.with("ack_wait_ms", |it| it.ack_wait_ms = Some(ms(wait)))
@@ -104,6 +108,16 @@ impl Declaration {
     /// Sets the number of unread and pending entries at which the stream refuses appends.
     pub fn backlog_max(self, count: u64) -> Self {
         self.with_quota("backlog_max", |it| it.backlog_max = count)
+    }
+
+    /// Delivers by the level in this field: 5 first, 1 last. A missing or invalid value counts as 3.
+    pub fn priority_by(self, field: impl Into<Bytes>) -> Self {
+        self.with_job_option("priority_by", |it| it.priority_by_bytes = field.into())
+    }
+
+    /// Remembers for this long how each job has ended, for [`ConsumerGroup::state`] and [`ConsumerGroup::wait`].
+    pub fn keep_outcomes(self, time: Duration) -> Self {
+        self.with_job_option("keep_outcomes_ms", |it| it.keep_outcomes_ms = ms(time))
     }
 
     /// Removes finished entries this long after their append, by the stream's retention and

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use weir_proto::v1::{self, Action};
 
 use crate::policy::ms;
-use crate::{Detail, Entry, Error, limits};
+use crate::{Detail, Entry, EntryId, Error, JobResult, Lost, limits};
 
 /// One delivery of an entry. Dropping it unsettled is [`Verdict::Retry`].
 #[derive(Debug)]
@@ -44,6 +44,8 @@ pub enum Verdict {
     },
     /// As [`Verdict::RetryAfter`], but this delivery doesn't count. A cluster before format 13 refuses it.
     ReleaseAfter(Duration),
+    /// As [`Verdict::Ack`]. A group that keeps outcomes keeps the result, unless it is larger than 8 KiB.
+    AckWith(JobResult),
 }
 
 /// The result of settling a delivery: of acknowledging, retrying, releasing or dead-lettering it.
@@ -52,7 +54,7 @@ pub enum Verdict {
 pub enum Settled {
     /// The settlement is on disk on a majority of the replicas.
     Done,
-    /// The entry was settled or delivered again since. Nothing was changed.
+    /// The entry was settled, cancelled or delivered again since. Nothing was changed.
     NotYours,
     /// The entry was given back, but is not delivered again: the group has no policy, or no
     /// dead-letter stream that takes it.
@@ -66,6 +68,8 @@ pub struct Settling(oneshot::Receiver<Result<Settled, Error>>);
 /// The right to settle a delivery.
 #[derive(Debug)]
 pub(crate) struct Receipt {
+    pub(crate) id: EntryId,
+    pub(crate) lost: Lost,
     /// `None` once the delivery is settled.
     pub(crate) token: Option<String>,
     /// The credit that the entry uses.
@@ -81,12 +85,20 @@ pub(crate) struct Receipt {
 /// A settlement on its way to a node.
 #[derive(Debug)]
 pub(crate) struct Settlement {
+    pub(crate) id: EntryId,
     pub(crate) message: v1::Settlement,
     /// The bytes of the consumer's credit that this settlement frees; `None` if it only extends the ack wait.
     pub(crate) frees: Option<u64>,
     /// Whether this settlement was already sent on a call that failed.
     pub(crate) is_repeated: bool,
     result: oneshot::Sender<Result<Settled, Error>>,
+}
+
+impl Verdict {
+    /// Whether the entry is handled.
+    pub(crate) fn is_success(&self) -> bool {
+        matches!(self, Self::Ack | Self::AckWith(_))
+    }
 }
 
 impl Delivery {
@@ -109,6 +121,11 @@ impl Delivery {
         self.receipt.extend().await
     }
 
+    /// The signal that the entry is no longer this consumer's, as after a cancellation.
+    pub fn lost(&self) -> Lost {
+        self.receipt.lost.clone()
+    }
+
     /// The time to settle or extend the delivery; `None` is no limit.
     pub fn ack_wait(&self) -> Option<Duration> {
         self.receipt.ack_wait
@@ -118,8 +135,12 @@ impl Delivery {
 impl Receipt {
     pub(crate) fn settle(&mut self, verdict: Verdict) -> Settling {
         let limited_ms = |delay: Duration| ms(delay.min(limits::DELAY_MAX));
+        let with_result = match &verdict {
+            Verdict::AckWith(result) => self.with_result(result),
+            _ => v1::Settlement::default(),
+        };
         let (action, delay_ms, mut reason) = match verdict {
-            Verdict::Ack => (Action::Ack, None, String::new()),
+            Verdict::Ack | Verdict::AckWith(_) => (Action::Ack, None, String::new()),
             Verdict::Retry => (Action::Retry, None, String::new()),
             Verdict::RetryAfter(delay) => (Action::Retry, Some(limited_ms(delay)), String::new()),
             Verdict::RetryBecause { reason, delay } => {
@@ -134,9 +155,27 @@ impl Receipt {
         reason.truncate(reason.floor_char_boundary(limits::REASON_BYTES));
         let token = self.token.take().unwrap_or_default();
         self.send(
-            v1::Settlement { token, action: action.into(), delay_ms, reason },
+            v1::Settlement { token, action: action.into(), delay_ms, reason, ..with_result },
             Some(self.bytes),
         )
+    }
+
+    /// A settlement with as much of `result` as the group keeps.
+    fn with_result(&self, result: &JobResult) -> v1::Settlement {
+        let bytes_max = self.retry_rules.map_or(0, |rules| rules.result_bytes_max) as usize;
+        let dropped = v1::Settlement { result_dropped: true, ..v1::Settlement::default() };
+        match result {
+            _ if bytes_max == 0 => v1::Settlement::default(),
+            JobResult::None => v1::Settlement::default(),
+            JobResult::Dropped => dropped,
+            JobResult::Value(value) if value.len() > bytes_max => {
+                tracing::warn!(id = %self.id, bytes = value.len(), bytes_max, "the result of a job is too large to be kept");
+                dropped
+            }
+            JobResult::Value(value) => {
+                v1::Settlement { result: Some(value.clone()), ..v1::Settlement::default() }
+            }
+        }
     }
 
     pub(crate) fn extend(&self) -> Settling {
@@ -148,7 +187,13 @@ impl Receipt {
     fn send(&self, message: v1::Settlement, frees: Option<u64>) -> Settling {
         let (result, receiver) = oneshot::channel();
         // If the consumer has failed, the dropped sender tells the receiver.
-        drop(self.settlements.send(Settlement { message, frees, is_repeated: false, result }));
+        drop(self.settlements.send(Settlement {
+            id: self.id,
+            message,
+            frees,
+            is_repeated: false,
+            result,
+        }));
         Settling(receiver)
     }
 }

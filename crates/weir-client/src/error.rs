@@ -78,6 +78,10 @@ impl Detail {
     pub(crate) fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), ..Self::default() }
     }
+
+    pub(crate) fn because(reason: &str, message: impl Into<String>) -> Self {
+        Self { reason: reason.to_owned(), ..Self::new(message) }
+    }
 }
 
 impl fmt::Display for Detail {

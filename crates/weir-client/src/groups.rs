@@ -10,11 +10,12 @@ use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
-use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_QUEUES, FORMAT_QUOTAS};
+use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_JOBS, FORMAT_QUEUES, FORMAT_QUOTAS};
 use crate::error::Effect;
 use crate::policy::ms;
 use crate::{
-    Client, Controls, EntryId, Error, Holds, Pause, Policy, Position, Quotas, limits, pages,
+    Client, Controls, EntryId, Error, Holds, JobOptions, Pause, Policy, Position, Quotas, limits,
+    pages,
 };
 
 /// A handle to a consumer group, from [`Client::group`]. Clones are cheap.
@@ -350,6 +351,10 @@ impl ConsumerGroup {
     /// Returns the client after checking that the cluster's format supports groups and every option of
     /// `policy`. Older nodes would ignore newer options.
     async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
+        let job_options = policy.and_then(|policy| policy.job_options.as_ref());
+        if job_options.is_some_and(|options| *options != JobOptions::default()) {
+            self.client.require_format(FORMAT_JOBS).await?;
+        }
         let quotas = policy.and_then(|policy| policy.quotas.as_ref());
         if quotas.is_some_and(|quotas| *quotas != Quotas::default()) {
             self.client.require_format(FORMAT_QUOTAS).await?;

@@ -108,6 +108,22 @@ pub const UNCONFIRMED_SUCCESS_TIME: Duration = Duration::from_secs(600);
 /// the next one to another node.
 pub const RECONNECT_AFTER: Duration = Duration::from_secs(1);
 
+/// The least and the most milliseconds between two reads of a job that a caller waits for. Between them, the interval
+/// is at most a quarter of the time that the wait has lasted.
+pub(crate) const JOB_READ_INTERVAL_MS: std::ops::RangeInclusive<u64> = 4..=256;
+
+/// The least time that a wait allows for reading its job, so that even one without any time finds a job that has ended.
+pub(crate) const JOB_FIRST_READ_TIME: Duration = Duration::from_secs(1);
+
+/// The most bytes of results in one request. Every node accepts a message of twice this size.
+pub(crate) const REQUEST_RESULTS_BYTES: usize = 512 << 10;
+
+/// For how long a newer delivery of an entry may still be on its way to a consumer whose token was revoked.
+pub(crate) const NEWER_DELIVERY_WITHIN: Duration = Duration::from_millis(250);
+
+/// The most tokens of earlier calls that a consumer asks a node to watch: as many as a node does.
+pub(crate) const WATCHED_TOKENS: usize = 10_000;
+
 /// One node's share of a call's timeout.
 pub(crate) fn turn(timeout: Duration, nodes_count: usize) -> Duration {
     let share = timeout.checked_div(u32::try_from(nodes_count).unwrap_or(u32::MAX));

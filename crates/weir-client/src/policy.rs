@@ -6,7 +6,7 @@ use bytes::Bytes;
 use weir_proto::v1;
 use weir_proto::v1::position::Position as Message;
 
-use crate::{Controls, EntryId, Quotas, pages};
+use crate::{Controls, EntryId, JobOptions, Quotas, pages};
 
 /// When a group delivers pending entries again, and when it gives them up. By default it delivers
 /// them again after 30 s, without end.
@@ -28,6 +28,9 @@ pub struct Policy {
     /// The options for fairness, rate and backlog. With `None`, a group keeps the quotas that it has;
     /// [`Quotas::default`] removes them. The status of a group without quotas has `None`.
     pub quotas: Option<Quotas>,
+    /// The options for priorities and outcomes. With `None`, a group keeps those that it has;
+    /// [`JobOptions::default`] removes them. The status of a group without them has `None`.
+    pub job_options: Option<JobOptions>,
 }
 
 impl Default for Policy {
@@ -40,6 +43,7 @@ impl Default for Policy {
             protect: false,
             controls: None,
             quotas: None,
+            job_options: None,
         }
     }
 }
@@ -81,6 +85,12 @@ impl Policy {
     pub fn quotas(self, quotas: Quotas) -> Self {
         Self { quotas: Some(quotas), ..self }
     }
+
+    /// Replaces the options for priorities and outcomes.
+    #[must_use]
+    pub fn job_options(self, options: JobOptions) -> Self {
+        Self { job_options: Some(options), ..self }
+    }
 }
 
 impl From<Policy> for v1::Policy {
@@ -95,6 +105,7 @@ impl From<Policy> for v1::Policy {
             protect: policy.protect,
             controls: policy.controls.map(Into::into),
             quotas: policy.quotas.map(Into::into),
+            job_options: policy.job_options.map(Into::into),
         }
     }
 }
@@ -110,6 +121,7 @@ impl From<v1::Policy> for Policy {
             protect: policy.protect,
             controls: policy.controls.map(Into::into),
             quotas: policy.quotas.map(Into::into),
+            job_options: policy.job_options.map(Into::into),
         }
     }
 }

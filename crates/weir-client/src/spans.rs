@@ -83,7 +83,8 @@ impl Span {
     pub(crate) async fn around(self, handler: impl Future<Output = Verdict>) -> Verdict {
         let Some(context) = self.0 else { return handler.await };
         let verdict = handler.with_context(context.clone()).await;
-        if !matches!(verdict, Verdict::Ack | Verdict::Release | Verdict::ReleaseAfter(_)) {
+        if !verdict.is_success() && !matches!(verdict, Verdict::Release | Verdict::ReleaseAfter(_))
+        {
             context.span().set_status(Status::error(format!("{verdict:?}")));
         }
         context.span().end();

@@ -160,5 +160,5 @@ fn checked_fields<T: Payload>(data: &T) -> Result<Fields, Error> {
 }
 
 fn invalid(message: String) -> Error {
-    Error::Invalid(Detail { reason: "INVALID_PAYLOAD".to_owned(), ..Detail::new(message) })
+    Error::Invalid(Detail::because("INVALID_PAYLOAD", message))
 }

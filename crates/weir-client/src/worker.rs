@@ -10,7 +10,7 @@ use futures::StreamExt;
 use futures::future::{Either, ready};
 use tokio::time::{sleep, timeout};
 
-use crate::{ConsumerGroup, ConsumerOptions, Entry, Error, Verdict, limits};
+use crate::{ConsumerGroup, ConsumerOptions, Entry, Error, Lost, Verdict, limits, lost};
 use runs::{Runs, failure};
 
 /// Runs a handler for each entry of a group, from [`ConsumerGroup::worker`]. The handler gets a `J`.
@@ -80,6 +80,7 @@ impl<J> Worker<J> {
     /// Each handler is a task of its own, and must not block the thread. Its delivery is extended for
     /// as long as it runs. A panic is a retry. In a group without a backoff, a retry gets a delay that
     /// doubles from [`limits::RETRY_DELAY_FIRST`] on. The worker waits out any outage of the cluster.
+    /// [`Lost::of`] tells a handler that its job was cancelled.
     ///
     /// # Errors
     ///
@@ -95,28 +96,29 @@ impl<J> Worker<J> {
     {
         let group = self.group.clone();
         let entry_of = self.conversion.entry_of;
-        let traced = |job, deliveries| {
+        let traced = |job, deliveries, lost| {
+            let signals = vec![(entry_of(&job).id, lost)];
             let span = group.client.tracing().processing(
                 &group.stream,
                 &group.name,
                 entry_of(&job),
                 deliveries,
             );
-            span.around(handler(job, deliveries))
+            span.around(lost::known_to(signals, handler(job, deliveries)))
         };
         self.consume(traced, shutdown).await
     }
 
     async fn consume<F>(
         self,
-        mut handler: impl FnMut(J, u64) -> F,
+        mut handler: impl FnMut(J, u64, Lost) -> F,
         shutdown: impl Future,
     ) -> Result<(), Error>
     where
         F: Future<Output = Verdict> + Send + 'static,
     {
-        let mut handler = |entry, deliveries| match (self.conversion.job_of)(entry) {
-            Ok(job) => Either::Left(handler(job, deliveries)),
+        let mut handler = |entry, deliveries, lost| match (self.conversion.job_of)(entry) {
+            Ok(job) => Either::Left(handler(job, deliveries, lost)),
             Err(error) => {
                 tracing::warn!(%error, "an entry does not fit the stream's type");
                 Either::Right(ready(failure(error.to_string())))

@@ -53,7 +53,7 @@ async function findTheOrder(page) {
   await checkAccessibility(page);
   await navigate(page.locator("#entries td.id a"));
   await see(page.locator("#fields"), '"item": "notebook"');
-  await reloadUntil(page.locator("#groups").getByText("given up"));
+  await reloadUntil(page.locator("#groups").getByText("Open the dead letter"));
 }
 
 /** @param {Page} page */

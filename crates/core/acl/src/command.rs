@@ -69,7 +69,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
         "xgroup|getpolicy xgroup|holds xgroup|reasons \
          xinfo|consumers xinfo|groups xinfo|stream xpending xrange \
          xrevrange xscheduled"),
-    ("read stream slow blocking", Permission::READ, "xread"),
+    ("read stream slow blocking", Permission::READ, "xgroup|state xread"),
     ("read string fast", Permission::ANY, "strlen"),
     ("read string fast", Permission::READ, "digest get mget"),
     ("slow", Permission::ANY,
@@ -110,8 +110,8 @@ const TABLE: &[(&str, Permission, &str)] = &[
          xunschedule"),
     ("write stream slow", Permission::BOTH, "xgroup|redrive"),
     ("write stream slow", Permission::WRITE,
-        "xaddall xaddmulti xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy \
-         xgroup|pause xgroup|resume xgroup|setid xgroup|setpolicy xtrim"),
+        "xaddall xaddmulti xgroup|cancel xgroup|complete xgroup|create xgroup|createconsumer \
+         xgroup|delconsumer xgroup|destroy xgroup|pause xgroup|resume xgroup|setid xgroup|setpolicy xtrim"),
     ("write stream slow blocking", Permission::READ, "xreadgroup"),
     ("write string fast", Permission::BOTH, "decr decrby getdel getex getset incr incrby"),
     ("write string fast", Permission::WRITE, "append delex setnx"),
@@ -124,10 +124,13 @@ const RELATIVES: &[(&str, &str)] = &[
     ("xaddall", "xadd"),
     ("xaddmulti", "xadd"),
     ("xextend", "xclaim"),
+    ("xgroup|cancel", "xack"),
+    ("xgroup|complete", "xack"),
     ("xgroup|holds", "xrange"),
     ("xgroup|pause", "xgroup|setpolicy"),
     ("xgroup|reasons", "xpending"),
     ("xgroup|resume", "xgroup|setpolicy"),
+    ("xgroup|state", "xpending"),
     ("xschedule", "xadd"),
     ("xscheduled", "xrange"),
     ("xunschedule", "xdel"),

@@ -174,9 +174,19 @@ pub enum Feature {
     /// The figures that a node gives its peers have each group's own dead letters, and the problems of lost entries and of
     /// refused clients.
     TroubleFigures,
+    /// A log entry switches a shard to the rules of format 17.
+    RulesV17,
+    /// Groups keep the outcomes of jobs, cancel jobs, and deliver by priority.
+    Jobs,
 }
 
 impl Feature {
+    /// `other` if it needs a newer format than this feature, and otherwise this feature.
+    #[must_use]
+    pub fn later(self, other: Self) -> Self {
+        if other.since() > self.since() { other } else { self }
+    }
+
     /// The first format that has the feature. No release had a format between these numbers.
     #[deny(clippy::wildcard_enum_match_arm)]
     #[expect(clippy::too_many_lines, reason = "a single match")]
@@ -250,9 +260,11 @@ impl Feature {
             | Self::AccessTokens
             | Self::FollowingAppends
             | Self::TypedFigures => const { Format::supported(16) },
-            Self::WithheldReplies | Self::ContinuedReads | Self::TroubleFigures => {
-                const { Format::supported(17) }
-            }
+            Self::WithheldReplies
+            | Self::ContinuedReads
+            | Self::TroubleFigures
+            | Self::RulesV17
+            | Self::Jobs => const { Format::supported(17) },
         }
     }
 }

@@ -84,6 +84,8 @@ bugs! {
     MessageOvertakesWrite "message-overtakes-write" "a message is published while an earlier write of its connection is pending"
     RepeatReadsPresent "repeat-reads-present" "a repeated reply has its entries as they are now, not as they were"
     AppendOvertakesWrite "append-overtakes-write" "an append starts while an earlier write of its connection to another shard is pending"
+    CancelledDelivered "cancelled-delivered" "a job that was cancelled before its group reached it is delivered"
+    OutcomeMissing "outcome-missing" "a job that becomes a dead letter gets no outcome"
 }
 
 #[cfg(feature = "planted")]

@@ -25,6 +25,7 @@ pub mod xdel;
 pub(crate) mod xdelex;
 pub(crate) mod xextend;
 pub mod xgroup;
+pub(crate) mod xgroup_jobs;
 pub(crate) mod xgroup_pause;
 pub mod xgroup_policy;
 pub mod xinfo;

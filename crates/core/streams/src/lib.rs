@@ -46,8 +46,8 @@ pub use api::settings::{ShardSettings, ValueLimits};
 pub use api::texts::Texts;
 pub use api::{
     clock, collection, command, controls, decimal, defaults, delivery, error, event, glob, id,
-    limits, list, long_range, lost, memory, policy, query, quotas, reply, restore, restriction,
-    schedule, scripting, split, string,
+    jobs, limits, list, long_range, lost, memory, policy, priority, query, quotas, reply, restore,
+    restriction, schedule, scripting, split, string,
 };
 pub use commands::letter_metadata::DeadLetterMetadata;
 pub use data::blocks::block::{Block, Blocks, NoBlocks};

@@ -7,6 +7,7 @@ mod element_scan;
 pub(crate) mod found;
 pub(crate) mod holds;
 pub(crate) mod info;
+mod jobs;
 mod keys;
 mod lag;
 mod lines;

@@ -93,7 +93,7 @@ impl Checker {
     /// whether the request succeeded.
     fn run(&self, input: &[u8]) -> bool {
         let Some((kind, bytes)) = input.split_first() else { return false };
-        match kind % 31 {
+        match kind % 33 {
             1 => v1::AppendManyRequest::decode(bytes).is_ok_and(|many| self.append_many(many)),
             2 => v1::RangeRequest::decode(bytes).is_ok_and(|request| self.range(request)),
             0 => unary(bytes, |request| self.streams.append(request)),
@@ -124,6 +124,8 @@ impl Checker {
             28 => unary(bytes, |request| self.cluster.lower_clock(request)),
             29 => unary(bytes, |request| self.cluster.list_keys_ahead(request)),
             30 => unary(bytes, |request| self.cluster.record_restore(request)),
+            31 => unary(bytes, |request| self.groups.get_jobs(request)),
+            32 => unary(bytes, |request| self.groups.cancel_job(request)),
             _ => v1::ReplaceNodeRequest::decode(bytes).is_ok_and(|request| {
                 let steps = checked(ready(self.cluster.replace_node(Request::new(request))));
                 steps.is_some_and(|steps| {
@@ -255,6 +257,7 @@ fn corpus_of_groups() -> Vec<Vec<u8>> {
         action: v1::Action::DeadLetter.into(),
         delay_ms: None,
         reason: "é".into(),
+        ..Default::default()
     }];
     let page_token = "1-1-9-9".into();
     let pause = v1::PauseGroupRequest { duration_ms: Some(5), ..Default::default() };

@@ -3,6 +3,7 @@
 mod consume;
 mod deliver;
 mod holds;
+mod jobs;
 mod list;
 mod manage;
 mod messages;
@@ -198,6 +199,21 @@ impl Groups for GroupsService {
     async fn redrive(&self, request: Request<v1::RedriveRequest>) -> Answer<v1::RedriveResponse> {
         let (group, request) = open!(self, request);
         Ok(Response::new(pending::redrive(group, request).await?))
+    }
+
+    async fn get_jobs(&self, request: Request<v1::GetJobsRequest>) -> Answer<v1::GetJobsResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(jobs::get(group, request).await?))
+    }
+
+    async fn wait_for_job(&self, request: Request<v1::WaitForJobRequest>) -> Answer<v1::Job> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(jobs::wait(group, request).await?))
+    }
+
+    async fn cancel_job(&self, request: Request<v1::CancelJobRequest>) -> Answer<v1::Job> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(jobs::cancel(group, request).await?))
     }
 
     type ConsumeStream = Responses<v1::ConsumeResponse>;

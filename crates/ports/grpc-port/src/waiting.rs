@@ -17,11 +17,12 @@ use tonic::Status;
 use super::accept::ConnectionInfo;
 
 /// The methods whose calls last as long as their client likes.
-pub(super) const METHODS: [&str; 5] = [
+pub(super) const METHODS: [&str; 6] = [
     "/weir.v1.Streams/AppendMany",
     "/weir.v1.Streams/Tail",
     "/weir.v1.Groups/Fetch",
     "/weir.v1.Groups/Consume",
+    "/weir.v1.Groups/WaitForJob",
     "/grpc.health.v1.Health/Watch",
 ];
 

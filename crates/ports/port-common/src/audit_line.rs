@@ -76,6 +76,9 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         Command::Settlement(SettlementCommand::Ack { key, group, ids }) => {
             line("acknowledge", [key, group], &listed(ids))
         }
+        Command::Settlement(SettlementCommand::Cancel { key, group, id, .. }) => {
+            line("job cancel", [key, group], &id.to_string())
+        }
         Command::Settlement(SettlementCommand::Nack(nack)) => {
             line("requeue", [&nack.key, &nack.group], &listed(&nack.ids))
         }

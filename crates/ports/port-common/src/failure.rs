@@ -337,6 +337,13 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             "FAIR_BESIDE_ORDER",
             "a policy can't have both `fair_by` and `order_by`; `per_key` 1 keeps the order",
         ),
+        Refusal::PriorityBesideOrder => {
+            failed("PRIORITY_BESIDE_ORDER", "a policy can't have both `priority_by` and `order_by`")
+        }
+        Refusal::TooManyCancelled => failed(
+            "TOO_MANY_CANCELLED",
+            "the group remembers too many cancelled jobs; retry when its workers have passed them",
+        ),
         Refusal::PolicyIncomplete(option) => crate::policy::incomplete(*option),
         Refusal::CronWithoutTime => failed(
             "CRON_WITHOUT_TIME",

@@ -4,8 +4,10 @@ mod call;
 pub mod create;
 pub mod declare;
 pub mod fetch;
+pub mod jobs;
 mod legacy;
 pub mod settle;
+pub mod token_watch;
 pub mod workers;
 
 pub use call::GroupCall;

@@ -1,5 +1,6 @@
 //! The limits and timeouts that the ports share, with their reasons.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 pub use streams::limits::ITEMS_MAX;
@@ -49,3 +50,15 @@ pub const ATOMIC_BYTES_ROOM: usize = 16 << 20;
 /// The most bytes of entries in a response with several deliveries: well below the 4 MiB that gRPC
 /// clients accept by default.
 pub const DELIVERIES_BYTES_MAX: u64 = 1 << 20;
+
+/// How long a wait for a job's end pauses between two reads: a quarter of the time that it has lasted, within these
+/// bounds.
+pub const JOB_READ_PAUSE: RangeInclusive<Duration> =
+    Duration::from_millis(2)..=Duration::from_millis(250);
+
+/// How often a call checks the tokens of its open deliveries. A token is checked from its second turn on, so its
+/// worker hears of a cancellation within a second, and short jobs cost nothing.
+pub const TOKEN_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The most tokens that one call checks. The workers of further deliveries rely on their extensions.
+pub const WATCHED_TOKENS_MAX: usize = 10_000;

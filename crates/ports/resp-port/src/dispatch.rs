@@ -24,6 +24,7 @@ pub(crate) mod blocking_read;
 pub(crate) mod defaults;
 mod fan_out;
 mod group_read_probe;
+mod job_wait;
 mod merge;
 mod replica_wait;
 mod scan;
@@ -35,6 +36,7 @@ mod whole_read;
 use blocking_read::{BlockingRead, StreamRead, Unblock};
 use fan_out::{FanOut, ShardAnswer, propose_read, split, split_in_order, split_streams};
 use group_read_probe::{GroupReadProbe, Proposal};
+use job_wait::JobWait;
 use merge::Merge;
 use replica_wait::ReplicaWait;
 use scan::Scan;
@@ -57,6 +59,7 @@ pub(crate) enum PendingAnswer {
     Blocking(Box<BlockingRead>),
     Scan(Scan),
     Replicas(ReplicaWait),
+    JobEnd(JobWait),
     SlotKeys(SlotKeys),
     Watch(Pending, Vec<Bytes>, WatchedKeys),
     Settings(Pending),
@@ -68,7 +71,7 @@ pub(crate) enum Progress {
     Running,
     /// A WAIT that may yet get its count at once.
     CountingReplicas,
-    /// A read that has found nothing, or a WAIT that lacks followers.
+    /// A read that has found nothing or waits for a job, or a WAIT that lacks followers.
     Blocked,
 }
 
@@ -131,6 +134,8 @@ impl PendingAnswer {
             | Query::Holds { .. }
             | Query::Blocker { .. }
             | Query::Reasons { .. }
+            | Query::Jobs { .. }
+            | Query::Tokens { .. }
             | Query::KeysAhead { .. }
             | Query::Scheduled { .. }
             | Query::Stream { .. }
@@ -235,6 +240,19 @@ impl PendingAnswer {
         Self::Blocking(Box::new(BlockingRead::start(shards, read, deadline)))
     }
 
+    /// Answers a query about a job once the job has ended, or when `deadline` passes.
+    pub(crate) fn job_end(
+        shards: &Arc<PortShards>,
+        query: Query,
+        deadline: Option<Instant>,
+    ) -> Self {
+        let shards = Arc::clone(shards);
+        let read = move || {
+            shards.read_reserving(shard_of(&shards, query.keys()), query.clone(), ReplyKind::Whole)
+        };
+        Self::JobEnd(JobWait::start(read, deadline))
+    }
+
     /// WAIT: answers how many followers have synced every write that the shards in `written` have
     /// acknowledged. The answer comes once `wanted` followers have synced, or when `deadline` passes.
     pub(crate) fn wait_replicas(
@@ -250,7 +268,7 @@ impl PendingAnswer {
     /// a request that may block for as long as its client said, that changes what the next request
     /// means, or that the next request could overtake.
     pub(crate) fn is_exclusive(&self) -> bool {
-        matches!(self, Self::Blocking(_) | Self::Replicas(_) | Self::Settings(_))
+        matches!(self, Self::Blocking(_) | Self::JobEnd(_) | Self::Replicas(_) | Self::Settings(_))
             || matches!(self, Self::One(pending) | Self::Logged(pending) if pending.is_deferred())
     }
 
@@ -258,6 +276,7 @@ impl PendingAnswer {
         match self {
             Self::Replicas(wait) if !wait.is_blocked() => Progress::CountingReplicas,
             Self::Replicas(_) => Progress::Blocked,
+            Self::JobEnd(wait) if wait.is_blocked() => Progress::Blocked,
             _ if self.blocked_read().is_some() => Progress::Blocked,
             _ => Progress::Running,
         }
@@ -276,6 +295,7 @@ impl PendingAnswer {
         match self {
             Self::Blocking(blocking) => blocking.unblock(how),
             Self::Replicas(wait) => wait.unblock(),
+            Self::JobEnd(wait) => wait.unblock(),
             Self::One(_) | Self::Many(_) | Self::Whole(_) | Self::Probe(_) => {}
             Self::Sequential(_) | Self::Logged(_) | Self::InTurn(_) => {}
             Self::Scan(_) | Self::SlotKeys(_) | Self::Watch(..) | Self::Settings(_) => {}
@@ -333,6 +353,7 @@ impl Future for PendingAnswer {
                 Self::Sequential(read) => return read.poll(context),
                 Self::Scan(scan) => return scan.poll(context),
                 Self::Replicas(wait) => return wait.poll(context),
+                Self::JobEnd(wait) => return wait.poll(context),
                 Self::SlotKeys(keys) => return keys.poll(context),
                 Self::Probe(probe) => match ready!(probe.poll(context)) {
                     Ok(Proposal::AtOnce(reads)) => *self = Self::Many(reads),

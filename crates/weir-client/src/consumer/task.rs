@@ -3,15 +3,17 @@
 //! the credit back, and goes on until every delivery is settled.
 
 use std::collections::VecDeque;
+use std::iter::{Peekable, from_fn};
 use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Response, Status, Streaming};
 use weir_proto::v1;
 
 use super::ConsumerOptions;
+use super::held::Held;
 use crate::call::Retries;
 use crate::connect::ChosenNode;
 use crate::delivery::{Receipt, Settlement};
@@ -31,6 +33,7 @@ struct Task {
     used: Credit,
     /// Settlements without a result, in the order in which they were sent.
     unanswered: VecDeque<Settlement>,
+    held: Held,
     heartbeats: Heartbeats,
 }
 
@@ -66,6 +69,7 @@ pub(super) async fn run(
         settlements,
         used: Credit::default(),
         unanswered: VecDeque::new(),
+        held: Held::default(),
         heartbeats: Heartbeats::default(),
     };
     let result = task.run().await;
@@ -128,7 +132,8 @@ impl Task {
                 self.group,
                 ConsumeRequest { consumer, credit_bytes, message_bytes_max, heartbeat_ms }
             );
-            drop(requests.send(first));
+            let held_tokens = self.held.tokens();
+            drop(requests.send(v1::ConsumeRequest { watch_tokens: true, held_tokens, ..first }));
             let request = client.request(UnboundedReceiverStream::new(receiver));
             let mut responses = node.groups().consume(request).await?.into_inner();
             let v1::ConsumeResponse { can_stop, heartbeat_ms, .. } =
@@ -146,7 +151,11 @@ impl Task {
         let mut new = Vec::new();
         let mut is_stopping = false;
         while !self.is_done() || call.may_deliver() {
+            let signal_at = self.held.signal_at();
             tokio::select! {
+                () = sleep_until(signal_at.unwrap_or_else(Instant::now)), if signal_at.is_some() => {
+                    self.held.signal_next();
+                }
                 response = self.heartbeats.next(&mut call.responses) => {
                     self.receive(response?.ok_or_else(ended_early)?, &mut call.granted);
                 }
@@ -179,13 +188,14 @@ impl Task {
     fn queue(&mut self, settlement: Settlement) {
         if let Some(bytes) = settlement.frees {
             self.used.add(-1, -bytes.cast_signed());
+            self.held.remove(settlement.id, &settlement.message.token);
         }
         self.unanswered.push_back(settlement);
     }
 
     /// Sends the settlements in `unanswered` from index `position` on, and grants the node all free credit.
     fn send_from(&self, position: usize, call: &mut Call) {
-        let mut unsent = self.unanswered.range(position..).map(|it| it.message.clone());
+        let mut unsent = self.unanswered.range(position..).map(|it| it.message.clone()).peekable();
         loop {
             let free = self.free_credit(call.granted);
             call.granted.add(free.entries, free.bytes);
@@ -193,10 +203,10 @@ impl Task {
             drop(call.requests.send(v1::ConsumeRequest {
                 credit_entries: u32::try_from(free.entries).unwrap_or(u32::MAX),
                 credit_bytes: free.bytes.unsigned_abs(),
-                settlements: unsent.by_ref().take(limits::REQUEST_ITEMS).collect(),
+                settlements: next_request(&mut unsent),
                 ..v1::ConsumeRequest::default()
             }));
-            if unsent.len() == 0 {
+            if unsent.peek().is_none() {
                 return;
             }
         }
@@ -215,10 +225,15 @@ impl Task {
     }
 
     fn receive(&mut self, response: v1::ConsumeResponse, granted: &mut Credit) {
+        let mut revoked = response.revoked_tokens;
         for result in response.results {
             let Some(settlement) = self.unanswered.pop_front() else { break };
+            if settlement.frees.is_none() && result == i32::from(v1::SettleResult::NotYours) {
+                revoked.push(settlement.message.token.clone());
+            }
             settlement.answer(result);
         }
+        self.held.revoke(revoked);
         let ack_wait =
             (response.ack_wait_ms > 0).then(|| Duration::from_millis(response.ack_wait_ms));
         for v1::Delivery { entry, token, deliveries } in response.deliveries {
@@ -228,6 +243,8 @@ impl Task {
             self.used.add(1, bytes.cast_signed());
             granted.add(-1, -bytes.cast_signed());
             let receipt = Receipt {
+                id: entry.id,
+                lost: self.held.add(entry.id, &token),
                 token: Some(token),
                 bytes,
                 ack_wait,
@@ -257,6 +274,19 @@ impl Call {
             drop(self.requests.send(v1::ConsumeRequest { stop: true, ..Default::default() }));
         }
     }
+}
+
+/// Takes as many settlements as one request may have.
+fn next_request(
+    unsent: &mut Peekable<impl Iterator<Item = v1::Settlement>>,
+) -> Vec<v1::Settlement> {
+    let mut results_bytes = 0;
+    let next = || {
+        let next = unsent.next_if(|_| results_bytes < limits::REQUEST_RESULTS_BYTES)?;
+        results_bytes += next.result().len();
+        Some(next)
+    };
+    from_fn(next).take(limits::REQUEST_ITEMS).collect()
 }
 
 /// The error for a call that the node has ended while its request stream was still open.

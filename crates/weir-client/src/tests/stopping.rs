@@ -65,6 +65,9 @@ only_consume! {
     list_pending(ListPendingRequest) -> ListPendingResponse,
     requeue(RequeueRequest) -> RequeueResponse,
     redrive(RedriveRequest) -> RedriveResponse,
+    get_jobs(GetJobsRequest) -> GetJobsResponse,
+    wait_for_job(WaitForJobRequest) -> Job,
+    cancel_job(CancelJobRequest) -> Job,
 }
 
 impl Service {

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Worker;
 use super::runs::{failure, within};
-use crate::{Error, Verdict};
+use crate::{Error, Lost, Verdict, lost};
 
 /// The pause after the second failure in a row. It doubles with each further one.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
@@ -31,6 +31,7 @@ const PROBE_STRIDE: usize = 618;
 /// Dropping it releases its entry.
 struct Waiting<J> {
     job: J,
+    lost: Lost,
     deliveries: u64,
     arrived_at: Instant,
     verdict: oneshot::Sender<Verdict>,
@@ -53,7 +54,7 @@ impl<J> Worker<J> {
     /// As [`Worker::run`], with a list of entries once there are `size` of them or the first has waited
     /// `wait_max`. One batch runs at a time, whatever the worker's concurrency is.
     ///
-    /// The verdict counts for all entries of the batch, but [`Verdict::DeadLetter`] is a retry if there
+    /// The verdict, with any result, counts for all entries of the batch, but [`Verdict::DeadLetter`] is a retry if there
     /// are several. After a retry each entry comes again alone, so a bad one fails only itself. While the handler
     /// keeps failing, it gets single entries, with pauses of up to 5 s.
     ///
@@ -73,20 +74,27 @@ impl<J> Worker<J> {
         let timeout = self.timeout.take();
         let shutdown = shutdown.map(drop).shared();
         let (sender, mut arriving) = mpsc::unbounded_channel();
-        let submit = |job, deliveries| {
+        let submit = |job, deliveries, lost| {
             let (verdict, judged) = oneshot::channel();
-            drop(sender.send(Waiting { job, deliveries, arrived_at: Instant::now(), verdict }));
+            drop(sender.send(Waiting {
+                job,
+                lost,
+                deliveries,
+                arrived_at: Instant::now(),
+                verdict,
+            }));
             judged.map(|it| it.unwrap_or(Verdict::Release))
         };
         let group = self.group.clone();
         let entry_of = self.conversion.entry_of;
-        let mut traced = |jobs: Vec<J>| {
+        let mut traced = |jobs: Vec<J>, signals: Vec<Lost>| {
+            let signals = jobs.iter().map(|job| entry_of(job).id).zip(signals).collect();
             let span = group.client.tracing().processing_batch(
                 &group.stream,
                 &group.name,
                 jobs.iter().map(entry_of),
             );
-            span.around(within(timeout, handler(jobs)))
+            span.around(within(timeout, lost::known_to(signals, handler(jobs))))
         };
         let handle_all = async {
             let mut batches = Batches::new(size.max(1) as usize, wait_max);
@@ -179,19 +187,20 @@ impl<J> Batches<J> {
         self.failed = has_failed.then(|| (Instant::now(), pause));
     }
 
-    async fn handle_next<F>(&mut self, handler: impl FnOnce(Vec<J>) -> F)
+    async fn handle_next<F>(&mut self, handler: impl FnOnce(Vec<J>, Vec<Lost>) -> F)
     where
         F: Future<Output = Verdict> + Send + 'static,
     {
         let taken = self.take_next();
         let was_redelivered = taken.iter().any(|it| it.deliveries > 1);
-        let awaited = taken.into_iter().filter(|it| !it.verdict.is_closed());
-        let (jobs, waiters): (Vec<_>, Vec<_>) = awaited.map(|it| (it.job, it.verdict)).unzip();
+        let awaited = taken.into_iter().filter(|it| !it.verdict.is_closed() && !it.lost.is_set());
+        let (jobs, signals, waiters): (Vec<_>, Vec<_>, Vec<_>) =
+            awaited.map(|it| (it.job, it.lost, it.verdict)).collect();
         if jobs.is_empty() {
             return;
         }
         // The set cancels the handler when the worker ends.
-        let mut task = JoinSet::from_iter([handler(jobs)]);
+        let mut task = JoinSet::from_iter([handler(jobs, signals)]);
         let verdict = match task.join_next().await {
             Some(Ok(Verdict::DeadLetter(reason))) if waiters.len() > 1 => failure(reason),
             Some(Ok(verdict)) => verdict,
@@ -218,7 +227,13 @@ mod tests {
         let mut batches = Batches::new(size, Duration::MAX);
         let add = |(job, deliveries)| {
             let (verdict, judged) = oneshot::channel();
-            batches.add(Waiting { job, deliveries, arrived_at: Instant::now(), verdict });
+            batches.add(Waiting {
+                job,
+                lost: Lost::default(),
+                deliveries,
+                arrived_at: Instant::now(),
+                verdict,
+            });
             judged
         };
         let verdicts = (0..).zip(counts).map(add).collect();
@@ -234,7 +249,7 @@ mod tests {
             for _ in 0..100 {
                 paused += batches.time_until_due();
                 let verdict = |job| if bad.contains(&job) { Verdict::Retry } else { Verdict::Ack };
-                batches.handle_next(|jobs| std::future::ready(verdict(jobs[0]))).await;
+                batches.handle_next(|jobs, _| std::future::ready(verdict(jobs[0]))).await;
             }
             assert!(paused < Duration::from_secs(1), "{bad:?}: {paused:?}");
         }
@@ -246,7 +261,7 @@ mod tests {
         let mut calls = Vec::new();
         for call in 0..7 {
             let pause_ms = batches.time_until_due().as_millis();
-            let handler = |jobs: Vec<u32>| {
+            let handler = |jobs: Vec<u32>, _| {
                 calls.push((pause_ms, jobs[0], jobs.len()));
                 std::future::ready(if call < 4 { Verdict::Retry } else { Verdict::Ack })
             };

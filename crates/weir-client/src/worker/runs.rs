@@ -14,7 +14,7 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::delivery::Receipt;
-use crate::{Delivery, Entry, EntryId, Settled, Verdict, limits, random};
+use crate::{Delivery, Entry, EntryId, Lost, Settled, Verdict, limits, random};
 
 pub(super) struct Runs {
     timeout: Option<Duration>,
@@ -23,9 +23,8 @@ pub(super) struct Runs {
     running: HashMap<Id, Run>,
     /// The earliest time at which a running handler's delivery may need its ack wait extended.
     extend_at: Option<Instant>,
-    /// The entries whose handler has succeeded but whose acknowledgement is not confirmed yet, each with its
-    /// delivery count and the time of the success.
-    unconfirmed: BTreeMap<EntryId, (u64, Instant)>,
+    /// The entries whose handler has succeeded but whose acknowledgement is not confirmed yet.
+    unconfirmed: BTreeMap<EntryId, Success>,
     /// The acknowledgements in flight. Each yields its entry's id if it has taken effect.
     acknowledgements: FuturesUnordered<BoxFuture<'static, Option<EntryId>>>,
 }
@@ -35,6 +34,12 @@ struct Run {
     deliveries: u64,
     receipt: Receipt,
     extend_at: Option<Instant>,
+}
+
+struct Success {
+    deliveries: u64,
+    at: Instant,
+    verdict: Verdict,
 }
 
 impl Runs {
@@ -54,8 +59,11 @@ impl Runs {
     }
 
     /// Begins a handler for the delivery, unless one runs for its entry or has succeeded.
-    pub(super) fn take<F>(&mut self, delivery: Delivery, handler: impl FnOnce(Entry, u64) -> F)
-    where
+    pub(super) fn take<F>(
+        &mut self,
+        delivery: Delivery,
+        handler: impl FnOnce(Entry, u64, Lost) -> F,
+    ) where
         F: Future<Output = Verdict> + Send + 'static,
     {
         let Delivery { entry, deliveries, receipt } = delivery;
@@ -64,14 +72,15 @@ impl Runs {
         self.extend_at = self.extend_at.into_iter().chain(run.extend_at).min();
 
         let success = self.unconfirmed.remove(&id);
-        let success = success.filter(|(_, at)| at.elapsed() < limits::UNCONFIRMED_SUCCESS_TIME);
-        if success.is_some_and(|(count, _)| run.repeats(count)) {
-            self.settle(run, Verdict::Ack);
+        let success = success.filter(|it| it.at.elapsed() < limits::UNCONFIRMED_SUCCESS_TIME);
+        if let Some(success) = success.filter(|it| run.repeats(it.deliveries)) {
+            self.settle(run, success.verdict);
         } else if let Some(earlier) = self.earlier_run(&run) {
             // Its token is no longer valid, so this only frees its credit.
             replace(earlier, run).receipt.settle(Verdict::Release);
         } else {
-            let task = self.handlers.spawn(within(self.timeout, handler(entry, deliveries)));
+            let handling = handler(entry, deliveries, run.receipt.lost.clone());
+            let task = self.handlers.spawn(within(self.timeout, handling));
             self.running.insert(task.id(), run);
         }
     }
@@ -141,14 +150,15 @@ impl Runs {
             }
             (verdict, _) => verdict,
         };
-        let is_success = verdict == Verdict::Ack;
+        let success = verdict.is_success().then(|| verdict.clone());
         let settling = run.receipt.settle(verdict);
-        if is_success {
+        if let Some(verdict) = success {
             if self.unconfirmed.len() >= limits::UNCONFIRMED_SUCCESSES {
                 self.unconfirmed.pop_first();
             }
             let id = run.id;
-            self.unconfirmed.insert(id, (run.deliveries, Instant::now()));
+            self.unconfirmed
+                .insert(id, Success { deliveries: run.deliveries, at: Instant::now(), verdict });
             let confirmed = settling.map(move |result| (result == Ok(Settled::Done)).then_some(id));
             self.acknowledgements.push(confirmed.boxed());
         }

@@ -3370,6 +3370,24 @@ pub struct Policy {
     /// only if one is set. Servers before version 0.4.0 ignore this field.
     #[prost(message, optional, tag = "8")]
     pub quotas: ::core::option::Option<Quotas>,
+    /// If unset, an update keeps these options; an empty message removes them. A response has them only
+    /// if one is set. Servers before version 0.8.0 ignore this field.
+    #[prost(message, optional, tag = "9")]
+    pub job_options: ::core::option::Option<JobOptions>,
+}
+/// The options of a policy that give jobs priorities and outcomes. They need format 17.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobOptions {
+    /// The name of a field whose value is the entry's level, from 1 to 5. Higher levels are delivered
+    /// first. A missing or invalid value counts as 3. Refused beside `order_by`.
+    #[prost(string, tag = "1")]
+    pub priority_by: ::prost::alloc::string::String,
+    /// `priority_by` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub priority_by_bytes: ::prost::bytes::Bytes,
+    /// For how long the group remembers how each job has ended. 0 keeps no outcomes.
+    #[prost(uint64, tag = "3")]
+    pub keep_outcomes_ms: u64,
 }
 /// The options of a policy that share a group among tenants, and limit its rate and its backlog.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3453,6 +3471,9 @@ pub struct Holds {
     /// The first entry that is pending or blocked. Only `GetHolds` sets it, and only while entries are blocked.
     #[prost(message, optional, tag = "12")]
     pub oldest_unacknowledged_id: ::core::option::Option<EntryId>,
+    /// With `priority_by`, how many of the blocked entries have each level, from 5 down to 1.
+    #[prost(uint64, repeated, tag = "13")]
+    pub blocked_by_level: ::prost::alloc::vec::Vec<u64>,
 }
 /// A value of the field `fair_by`, and its entries that the group has read and not finished.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3886,7 +3907,7 @@ pub struct FetchResponse {
     #[prost(message, optional, tag = "3")]
     pub retry_rules: ::core::option::Option<RetryRules>,
 }
-/// What a worker needs to know of a group's policy to give an entry back.
+/// What a worker needs to know of a group's policy to settle a delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetryRules {
     /// Without a backoff, a RETRY is due at once unless it has a `delay_ms`.
@@ -3901,6 +3922,9 @@ pub struct RetryRules {
     /// The group has `order_by`, so a settlement lets the next entry of the key be delivered.
     #[prost(bool, tag = "4")]
     pub is_ordered: bool,
+    /// The size of the largest `result` that the group keeps; 0 if it keeps no outcomes.
+    #[prost(uint32, tag = "5")]
+    pub result_bytes_max: u32,
 }
 /// What to do with one delivery.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3919,6 +3943,13 @@ pub struct Settlement {
     /// uses it.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
+    /// Only with ACK: what the job has produced. A group with `keep_outcomes_ms` keeps it, unless it is larger
+    /// than `result_bytes_max`. Weir's libraries write and expect JSON.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub result: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Only with ACK: the job had a result that could not be sent.
+    #[prost(bool, tag = "6")]
+    pub result_dropped: bool,
 }
 /// The request of `Settle`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3946,7 +3977,8 @@ pub struct SettleResponse {
     #[prost(enumeration = "SettleResult", repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<i32>,
 }
-/// The names, `message_bytes_max` and `heartbeat_ms` count in the first request of a call only.
+/// The names, `message_bytes_max`, `heartbeat_ms`, `watch_tokens` and `held_tokens` count in the first
+/// request of a call only.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeRequest {
     /// The name of the stream.
@@ -3984,6 +4016,12 @@ pub struct ConsumeRequest {
     /// As in `TailRequest`. A heartbeat is an empty response.
     #[prost(uint32, tag = "11")]
     pub heartbeat_ms: u32,
+    /// Asks for `revoked_tokens` in the responses. A call watches up to 10,000 open deliveries.
+    #[prost(bool, tag = "12")]
+    pub watch_tokens: bool,
+    /// With `watch_tokens`: the tokens of deliveries from earlier calls that the client still works on.
+    #[prost(string, repeated, tag = "13")]
+    pub held_tokens: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A response of `Consume`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4010,6 +4048,11 @@ pub struct ConsumeResponse {
     /// As in `TailResponse`.
     #[prost(uint32, tag = "7")]
     pub heartbeat_ms: u32,
+    /// With `watch_tokens`: tokens of open deliveries that have lost their validity within the last second,
+    /// because the job was cancelled, given up or delivered again. Stop the work, and then settle as usual:
+    /// under `order_by`, a cancelled job keeps its key until then.
+    #[prost(string, repeated, tag = "8")]
+    pub revoked_tokens: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The request of `ListPending`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4138,6 +4181,118 @@ pub struct RedriveResponse {
     #[prost(bytes = "bytes", tag = "3")]
     pub next_page_token: ::prost::bytes::Bytes,
 }
+/// One entry as one group sees it. Fields that don't apply to its state are unset.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Job {
+    /// The id of the entry.
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<EntryId>,
+    /// Where the job is in its life.
+    #[prost(enumeration = "JobState", tag = "2")]
+    pub state: i32,
+    /// Whether the group has `keep_outcomes_ms`. Without that, a job that ends becomes unknown.
+    #[prost(bool, tag = "3")]
+    pub keeps_outcomes: bool,
+    /// WAITING: what holds the job. It is `resume` (the group is paused), `job` (`blocking_id` has the same
+    /// key), `consumer` (the group has none), `rate`, `place` (`pending_max` is reached) or `turn`.
+    #[prost(string, tag = "4")]
+    pub waits_for: ::prost::alloc::string::String,
+    /// WAITING: the job that must end first.
+    #[prost(message, optional, tag = "5")]
+    pub blocking_id: ::core::option::Option<EntryId>,
+    /// RUNNING: the name of the worker.
+    #[prost(string, tag = "6")]
+    pub consumer: ::prost::alloc::string::String,
+    /// RUNNING and RETRYING: the delivery count.
+    #[prost(uint64, tag = "7")]
+    pub deliveries: u64,
+    /// RETRYING: the time until the job is due; 0 if it is.
+    #[prost(uint64, tag = "8")]
+    pub due_in_ms: u64,
+    /// RETRYING, PARKED, DEAD and CANCELLED: why. May be empty.
+    #[prost(string, tag = "9")]
+    pub reason: ::prost::alloc::string::String,
+    /// DONE: the `result` of the settlement, if it had one.
+    #[prost(bytes = "bytes", optional, tag = "10")]
+    pub result: ::core::option::Option<::prost::bytes::Bytes>,
+    /// DONE: there was a result, but it was too large or could not be encoded, or the cluster had no room.
+    #[prost(bool, tag = "11")]
+    pub result_dropped: bool,
+    /// DONE, DEAD and CANCELLED: the Unix time of the end in milliseconds, if the group has kept the outcome.
+    #[prost(uint64, optional, tag = "12")]
+    pub ended_ms: ::core::option::Option<u64>,
+}
+/// The request of `GetJobs`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetJobsRequest {
+    /// The name of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// At most 1000.
+    #[prost(message, repeated, tag = "5")]
+    pub ids: ::prost::alloc::vec::Vec<EntryId>,
+}
+/// The response of `GetJobs`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetJobsResponse {
+    /// In the order of `ids`. If they are more than one read may return, the last are missing: ask again for
+    /// those. The first is never missing.
+    #[prost(message, repeated, tag = "1")]
+    pub jobs: ::prost::alloc::vec::Vec<Job>,
+}
+/// The request of `WaitForJob`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WaitForJobRequest {
+    /// The name of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// Required.
+    #[prost(message, optional, tag = "5")]
+    pub id: ::core::option::Option<EntryId>,
+    /// How long to wait. The wait also ends shortly before the call's deadline.
+    #[prost(uint32, tag = "6")]
+    pub wait_ms: u32,
+}
+/// The request of `CancelJob`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelJobRequest {
+    /// The name of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// Required.
+    #[prost(message, optional, tag = "5")]
+    pub id: ::core::option::Option<EntryId>,
+    /// Kept in the job's outcome; it is cut to 1024 bytes.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
+}
 /// How a delivery is settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -4192,7 +4347,7 @@ pub enum SettleResult {
     Unspecified = 0,
     /// The settlement is on disk on a majority of the replicas.
     Settled = 1,
-    /// The entry was settled or delivered again since. Nothing was changed.
+    /// The entry was settled, cancelled or delivered again since. Nothing was changed.
     NotYours = 2,
     /// The entry was given back, but stays pending and is not delivered again: the group has no policy,
     /// or no dead-letter stream that takes it.
@@ -4218,6 +4373,64 @@ impl SettleResult {
             "SETTLED" => Some(Self::Settled),
             "NOT_YOURS" => Some(Self::NotYours),
             "PARKED" => Some(Self::Parked),
+            _ => None,
+        }
+    }
+}
+/// Where a job is in its life.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum JobState {
+    /// Never sent.
+    Unspecified = 0,
+    /// The job has not been delivered yet.
+    Waiting = 1,
+    /// A worker holds the job.
+    Running = 2,
+    /// The job was given back, has timed out or was redriven, and will be delivered again.
+    Retrying = 3,
+    /// The job is pending, but is not delivered again by itself, as after a rejection in a group without a
+    /// dead-letter stream.
+    Parked = 4,
+    /// The job was acknowledged.
+    Done = 5,
+    /// The job has become a dead letter.
+    Dead = 6,
+    /// The job was cancelled.
+    Cancelled = 7,
+    /// The group doesn't have the job, and has no outcome of it.
+    Unknown = 8,
+}
+impl JobState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "JOB_STATE_UNSPECIFIED",
+            Self::Waiting => "JOB_STATE_WAITING",
+            Self::Running => "JOB_STATE_RUNNING",
+            Self::Retrying => "JOB_STATE_RETRYING",
+            Self::Parked => "JOB_STATE_PARKED",
+            Self::Done => "JOB_STATE_DONE",
+            Self::Dead => "JOB_STATE_DEAD",
+            Self::Cancelled => "JOB_STATE_CANCELLED",
+            Self::Unknown => "JOB_STATE_UNKNOWN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "JOB_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "JOB_STATE_WAITING" => Some(Self::Waiting),
+            "JOB_STATE_RUNNING" => Some(Self::Running),
+            "JOB_STATE_RETRYING" => Some(Self::Retrying),
+            "JOB_STATE_PARKED" => Some(Self::Parked),
+            "JOB_STATE_DONE" => Some(Self::Done),
+            "JOB_STATE_DEAD" => Some(Self::Dead),
+            "JOB_STATE_CANCELLED" => Some(Self::Cancelled),
+            "JOB_STATE_UNKNOWN" => Some(Self::Unknown),
             _ => None,
         }
     }
@@ -4703,6 +4916,71 @@ pub mod groups_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "Redrive"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the states of jobs. A job is one entry as one group sees it. Needs format 17.
+        pub async fn get_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Groups/GetJobs");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "GetJobs"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
+        /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error. Needs
+        /// format 17.
+        pub async fn wait_for_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WaitForJobRequest>,
+        ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Groups/WaitForJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "WaitForJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends a job unless it has ended, and returns the state in which it was. If that is RUNNING, the
+        /// work may still happen. Other groups still get the entry. Needs format 17.
+        pub async fn cancel_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelJobRequest>,
+        ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Groups/CancelJob");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "CancelJob"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4853,6 +5131,24 @@ pub mod groups_server {
             &self,
             request: tonic::Request<super::RedriveRequest>,
         ) -> std::result::Result<tonic::Response<super::RedriveResponse>, tonic::Status>;
+        /// Returns the states of jobs. A job is one entry as one group sees it. Needs format 17.
+        async fn get_jobs(
+            &self,
+            request: tonic::Request<super::GetJobsRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetJobsResponse>, tonic::Status>;
+        /// Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
+        /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error. Needs
+        /// format 17.
+        async fn wait_for_job(
+            &self,
+            request: tonic::Request<super::WaitForJobRequest>,
+        ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status>;
+        /// Ends a job unless it has ended, and returns the state in which it was. If that is RUNNING, the
+        /// work may still happen. Other groups still get the entry. Needs format 17.
+        async fn cancel_job(
+            &self,
+            request: tonic::Request<super::CancelJobRequest>,
+        ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status>;
     }
     /// A group delivers each entry of its stream to one of its consumers, and delivers it again until it
     /// is acknowledged or given up. These are the groups of `XREADGROUP`: Redis clients and gRPC clients
@@ -5626,6 +5922,135 @@ pub mod groups_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RedriveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/GetJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetJobsSvc<T: Groups>(pub Arc<T>);
+                    impl<T: Groups> tonic::server::UnaryService<super::GetJobsRequest>
+                    for GetJobsSvc<T> {
+                        type Response = super::GetJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::get_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/WaitForJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct WaitForJobSvc<T: Groups>(pub Arc<T>);
+                    impl<T: Groups> tonic::server::UnaryService<super::WaitForJobRequest>
+                    for WaitForJobSvc<T> {
+                        type Response = super::Job;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WaitForJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::wait_for_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WaitForJobSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/CancelJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelJobSvc<T: Groups>(pub Arc<T>);
+                    impl<T: Groups> tonic::server::UnaryService<super::CancelJobRequest>
+                    for CancelJobSvc<T> {
+                        type Response = super::Job;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::cancel_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelJobSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use weir_client::{
-    Append, Client, ConsumerGroup, Controls, Entry, Error, Policy, Position, Retention, Schedule,
-    Verdict, When,
+    Append, Client, ConsumerGroup, Controls, Declaration, Entry, Error, Policy, Position,
+    Retention, Schedule, Verdict, When,
 };
 
 use crate::out;
@@ -75,6 +75,8 @@ pub(crate) async fn run(addresses: Vec<String>) {
 async fn shop(addresses: Vec<String>) -> Result<(), Error> {
     let client = Client::connect(addresses)?;
     let billing = group(&client, "orders", "billing", retried("{orders}:dead")).await?;
+    // Data of an earlier version refuses this until its upgrade is finished. The console then shows less.
+    drop(billing.declare(Declaration::default().keep_outcomes(Duration::from_secs(3600))).await);
     let shipping = group(&client, "orders", "shipping", Policy::default()).await?;
     let loyalty = group(&client, "orders", "loyalty", by_customer()).await?;
     let analytics = group(&client, "clicks", "analytics", Policy::default()).await?;

@@ -216,8 +216,15 @@ fn data_backup_and_repository_of_the_eighth_release_are_read_completely() {
     let stored = Stored::unpack(EIGHTH);
     let mut cluster = stored.check_backups_and_start();
     assert_eq!(cluster.status().unwrap()["format"], 16);
+    let mut client = cluster.client(1);
+    client.ask("XGROUP CREATE newest g 0 MKSTREAM");
+    assert_refused_until_finished(&cluster, 1, &OF_FORMAT_17);
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
+    let is_accepted = || client.text(OF_FORMAT_17[0]) == "+OK";
+    tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
+    client.ask_all(OF_FORMAT_17.map(String::from)).unwrap();
+    client.ask("DEL newest");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
@@ -338,6 +345,15 @@ const OF_FORMAT_15: &str = "CONFIG SET shard-collections-max-bytes 256mb";
 
 /// A request that nodes of the seventh release couldn't apply.
 const OF_FORMAT_16: &str = "XADDMULTI 1 newest TO newest FIELDS 1 f v";
+
+/// Requests that nodes of the eighth release couldn't apply.
+const OF_FORMAT_17: [&str; 5] = [
+    "XGROUP SETPOLICY newest g PRIORITYBY f",
+    "XGROUP SETPOLICY newest g KEEPOUTCOMES 1000",
+    "XGROUP STATE newest g 1-0",
+    "XGROUP COMPLETE newest g 1-0 result",
+    "XGROUP CANCEL newest g 1-0",
+];
 
 fn assert_refused_until_finished(cluster: &Cluster, index: usize, requests: &[&str]) {
     let mut client = cluster.client(index);

@@ -23,6 +23,18 @@ class SettleResult(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SETTLED: _ClassVar[SettleResult]
     NOT_YOURS: _ClassVar[SettleResult]
     PARKED: _ClassVar[SettleResult]
+
+class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    JOB_STATE_UNSPECIFIED: _ClassVar[JobState]
+    JOB_STATE_WAITING: _ClassVar[JobState]
+    JOB_STATE_RUNNING: _ClassVar[JobState]
+    JOB_STATE_RETRYING: _ClassVar[JobState]
+    JOB_STATE_PARKED: _ClassVar[JobState]
+    JOB_STATE_DONE: _ClassVar[JobState]
+    JOB_STATE_DEAD: _ClassVar[JobState]
+    JOB_STATE_CANCELLED: _ClassVar[JobState]
+    JOB_STATE_UNKNOWN: _ClassVar[JobState]
 ACTION_UNSPECIFIED: Action
 ACK: Action
 RETRY: Action
@@ -33,9 +45,18 @@ SETTLE_RESULT_UNSPECIFIED: SettleResult
 SETTLED: SettleResult
 NOT_YOURS: SettleResult
 PARKED: SettleResult
+JOB_STATE_UNSPECIFIED: JobState
+JOB_STATE_WAITING: JobState
+JOB_STATE_RUNNING: JobState
+JOB_STATE_RETRYING: JobState
+JOB_STATE_PARKED: JobState
+JOB_STATE_DONE: JobState
+JOB_STATE_DEAD: JobState
+JOB_STATE_CANCELLED: JobState
+JOB_STATE_UNKNOWN: JobState
 
 class Policy(_message.Message):
-    __slots__ = ("ack_wait_ms", "backoff_ms", "deliveries_max", "dead_letter_stream", "dead_letter_stream_bytes", "protect", "controls", "quotas")
+    __slots__ = ("ack_wait_ms", "backoff_ms", "deliveries_max", "dead_letter_stream", "dead_letter_stream_bytes", "protect", "controls", "quotas", "job_options")
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     BACKOFF_MS_FIELD_NUMBER: _ClassVar[int]
     DELIVERIES_MAX_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +65,7 @@ class Policy(_message.Message):
     PROTECT_FIELD_NUMBER: _ClassVar[int]
     CONTROLS_FIELD_NUMBER: _ClassVar[int]
     QUOTAS_FIELD_NUMBER: _ClassVar[int]
+    JOB_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     ack_wait_ms: int
     backoff_ms: _containers.RepeatedScalarFieldContainer[int]
     deliveries_max: int
@@ -52,7 +74,18 @@ class Policy(_message.Message):
     protect: bool
     controls: Controls
     quotas: Quotas
-    def __init__(self, ack_wait_ms: _Optional[int] = ..., backoff_ms: _Optional[_Iterable[int]] = ..., deliveries_max: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., dead_letter_stream_bytes: _Optional[bytes] = ..., protect: bool = ..., controls: _Optional[_Union[Controls, _Mapping]] = ..., quotas: _Optional[_Union[Quotas, _Mapping]] = ...) -> None: ...
+    job_options: JobOptions
+    def __init__(self, ack_wait_ms: _Optional[int] = ..., backoff_ms: _Optional[_Iterable[int]] = ..., deliveries_max: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., dead_letter_stream_bytes: _Optional[bytes] = ..., protect: bool = ..., controls: _Optional[_Union[Controls, _Mapping]] = ..., quotas: _Optional[_Union[Quotas, _Mapping]] = ..., job_options: _Optional[_Union[JobOptions, _Mapping]] = ...) -> None: ...
+
+class JobOptions(_message.Message):
+    __slots__ = ("priority_by", "priority_by_bytes", "keep_outcomes_ms")
+    PRIORITY_BY_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_BY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    KEEP_OUTCOMES_MS_FIELD_NUMBER: _ClassVar[int]
+    priority_by: str
+    priority_by_bytes: bytes
+    keep_outcomes_ms: int
+    def __init__(self, priority_by: _Optional[str] = ..., priority_by_bytes: _Optional[bytes] = ..., keep_outcomes_ms: _Optional[int] = ...) -> None: ...
 
 class Quotas(_message.Message):
     __slots__ = ("fair_by", "fair_by_bytes", "per_key", "rate_deliveries", "rate_window_ms", "backlog_max")
@@ -83,7 +116,7 @@ class Controls(_message.Message):
     def __init__(self, order_by: _Optional[str] = ..., order_by_bytes: _Optional[bytes] = ..., pending_max: _Optional[int] = ..., jitter_percent: _Optional[int] = ...) -> None: ...
 
 class Holds(_message.Message):
-    __slots__ = ("paused", "pause_left_ms", "blocked_count", "blocking_keys", "keys_in_line", "rate_wait_ms", "backlog", "backlog_full", "largest_keys", "pending_full", "no_worker", "oldest_unacknowledged_id")
+    __slots__ = ("paused", "pause_left_ms", "blocked_count", "blocking_keys", "keys_in_line", "rate_wait_ms", "backlog", "backlog_full", "largest_keys", "pending_full", "no_worker", "oldest_unacknowledged_id", "blocked_by_level")
     PAUSED_FIELD_NUMBER: _ClassVar[int]
     PAUSE_LEFT_MS_FIELD_NUMBER: _ClassVar[int]
     BLOCKED_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +129,7 @@ class Holds(_message.Message):
     PENDING_FULL_FIELD_NUMBER: _ClassVar[int]
     NO_WORKER_FIELD_NUMBER: _ClassVar[int]
     OLDEST_UNACKNOWLEDGED_ID_FIELD_NUMBER: _ClassVar[int]
+    BLOCKED_BY_LEVEL_FIELD_NUMBER: _ClassVar[int]
     paused: bool
     pause_left_ms: int
     blocked_count: int
@@ -108,7 +142,8 @@ class Holds(_message.Message):
     pending_full: bool
     no_worker: bool
     oldest_unacknowledged_id: _types_pb2.EntryId
-    def __init__(self, paused: bool = ..., pause_left_ms: _Optional[int] = ..., blocked_count: _Optional[int] = ..., blocking_keys: _Optional[_Iterable[_Union[BlockingKey, _Mapping]]] = ..., keys_in_line: _Optional[int] = ..., rate_wait_ms: _Optional[int] = ..., backlog: _Optional[int] = ..., backlog_full: bool = ..., largest_keys: _Optional[_Iterable[_Union[KeyBacklog, _Mapping]]] = ..., pending_full: bool = ..., no_worker: bool = ..., oldest_unacknowledged_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
+    blocked_by_level: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, paused: bool = ..., pause_left_ms: _Optional[int] = ..., blocked_count: _Optional[int] = ..., blocking_keys: _Optional[_Iterable[_Union[BlockingKey, _Mapping]]] = ..., keys_in_line: _Optional[int] = ..., rate_wait_ms: _Optional[int] = ..., backlog: _Optional[int] = ..., backlog_full: bool = ..., largest_keys: _Optional[_Iterable[_Union[KeyBacklog, _Mapping]]] = ..., pending_full: bool = ..., no_worker: bool = ..., oldest_unacknowledged_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., blocked_by_level: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class KeyBacklog(_message.Message):
     __slots__ = ("value", "value_bytes", "blocked_count", "pending_count")
@@ -417,28 +452,34 @@ class FetchResponse(_message.Message):
     def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ...) -> None: ...
 
 class RetryRules(_message.Message):
-    __slots__ = ("has_backoff", "deliveries_max", "jitter_percent", "is_ordered")
+    __slots__ = ("has_backoff", "deliveries_max", "jitter_percent", "is_ordered", "result_bytes_max")
     HAS_BACKOFF_FIELD_NUMBER: _ClassVar[int]
     DELIVERIES_MAX_FIELD_NUMBER: _ClassVar[int]
     JITTER_PERCENT_FIELD_NUMBER: _ClassVar[int]
     IS_ORDERED_FIELD_NUMBER: _ClassVar[int]
+    RESULT_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     has_backoff: bool
     deliveries_max: int
     jitter_percent: int
     is_ordered: bool
-    def __init__(self, has_backoff: bool = ..., deliveries_max: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., is_ordered: bool = ...) -> None: ...
+    result_bytes_max: int
+    def __init__(self, has_backoff: bool = ..., deliveries_max: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., is_ordered: bool = ..., result_bytes_max: _Optional[int] = ...) -> None: ...
 
 class Settlement(_message.Message):
-    __slots__ = ("token", "action", "delay_ms", "reason")
+    __slots__ = ("token", "action", "delay_ms", "reason", "result", "result_dropped")
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    RESULT_DROPPED_FIELD_NUMBER: _ClassVar[int]
     token: str
     action: Action
     delay_ms: int
     reason: str
-    def __init__(self, token: _Optional[str] = ..., action: _Optional[_Union[Action, str]] = ..., delay_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    result: bytes
+    result_dropped: bool
+    def __init__(self, token: _Optional[str] = ..., action: _Optional[_Union[Action, str]] = ..., delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ...) -> None: ...
 
 class SettleRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "settlements")
@@ -461,7 +502,7 @@ class SettleResponse(_message.Message):
     def __init__(self, results: _Optional[_Iterable[_Union[SettleResult, str]]] = ...) -> None: ...
 
 class ConsumeRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "credit_entries", "credit_bytes", "settlements", "message_bytes_max", "stop", "heartbeat_ms")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "credit_entries", "credit_bytes", "settlements", "message_bytes_max", "stop", "heartbeat_ms", "watch_tokens", "held_tokens")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
@@ -473,6 +514,8 @@ class ConsumeRequest(_message.Message):
     MESSAGE_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     STOP_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
+    WATCH_TOKENS_FIELD_NUMBER: _ClassVar[int]
+    HELD_TOKENS_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
@@ -484,10 +527,12 @@ class ConsumeRequest(_message.Message):
     message_bytes_max: int
     stop: bool
     heartbeat_ms: int
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., credit_entries: _Optional[int] = ..., credit_bytes: _Optional[int] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., message_bytes_max: _Optional[int] = ..., stop: bool = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
+    watch_tokens: bool
+    held_tokens: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., credit_entries: _Optional[int] = ..., credit_bytes: _Optional[int] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., message_bytes_max: _Optional[int] = ..., stop: bool = ..., heartbeat_ms: _Optional[int] = ..., watch_tokens: bool = ..., held_tokens: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ConsumeResponse(_message.Message):
-    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped", "retry_rules", "heartbeat_ms")
+    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped", "retry_rules", "heartbeat_ms", "revoked_tokens")
     DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     RESULTS_FIELD_NUMBER: _ClassVar[int]
@@ -495,6 +540,7 @@ class ConsumeResponse(_message.Message):
     STOPPED_FIELD_NUMBER: _ClassVar[int]
     RETRY_RULES_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
+    REVOKED_TOKENS_FIELD_NUMBER: _ClassVar[int]
     deliveries: _containers.RepeatedCompositeFieldContainer[Delivery]
     ack_wait_ms: int
     results: _containers.RepeatedScalarFieldContainer[SettleResult]
@@ -502,7 +548,8 @@ class ConsumeResponse(_message.Message):
     stopped: bool
     retry_rules: RetryRules
     heartbeat_ms: int
-    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
+    revoked_tokens: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ..., heartbeat_ms: _Optional[int] = ..., revoked_tokens: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListPendingRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "idle_ms_min", "page_size", "page_token")
@@ -597,3 +644,83 @@ class RedriveResponse(_message.Message):
     kept: int
     next_page_token: bytes
     def __init__(self, redriven: _Optional[int] = ..., kept: _Optional[int] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
+
+class Job(_message.Message):
+    __slots__ = ("id", "state", "keeps_outcomes", "waits_for", "blocking_id", "consumer", "deliveries", "due_in_ms", "reason", "result", "result_dropped", "ended_ms")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_OUTCOMES_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
+    BLOCKING_ID_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    DUE_IN_MS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    RESULT_DROPPED_FIELD_NUMBER: _ClassVar[int]
+    ENDED_MS_FIELD_NUMBER: _ClassVar[int]
+    id: _types_pb2.EntryId
+    state: JobState
+    keeps_outcomes: bool
+    waits_for: str
+    blocking_id: _types_pb2.EntryId
+    consumer: str
+    deliveries: int
+    due_in_ms: int
+    reason: str
+    result: bytes
+    result_dropped: bool
+    ended_ms: int
+    def __init__(self, id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., state: _Optional[_Union[JobState, str]] = ..., keeps_outcomes: bool = ..., waits_for: _Optional[str] = ..., blocking_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., consumer: _Optional[str] = ..., deliveries: _Optional[int] = ..., due_in_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ..., ended_ms: _Optional[int] = ...) -> None: ...
+
+class GetJobsRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    ids: _containers.RepeatedCompositeFieldContainer[_types_pb2.EntryId]
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ...) -> None: ...
+
+class GetJobsResponse(_message.Message):
+    __slots__ = ("jobs",)
+    JOBS_FIELD_NUMBER: _ClassVar[int]
+    jobs: _containers.RepeatedCompositeFieldContainer[Job]
+    def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ...) -> None: ...
+
+class WaitForJobRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "id", "wait_ms")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    id: _types_pb2.EntryId
+    wait_ms: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., wait_ms: _Optional[int] = ...) -> None: ...
+
+class CancelJobRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "id", "reason")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    id: _types_pb2.EntryId
+    reason: str
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., reason: _Optional[str] = ...) -> None: ...

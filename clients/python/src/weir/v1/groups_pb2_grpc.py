@@ -120,6 +120,21 @@ class GroupsStub(object):
                 request_serializer=weir_dot_v1_dot_groups__pb2.RedriveRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_groups__pb2.RedriveResponse.FromString,
                 _registered_method=True)
+        self.GetJobs = channel.unary_unary(
+                '/weir.v1.Groups/GetJobs',
+                request_serializer=weir_dot_v1_dot_groups__pb2.GetJobsRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_groups__pb2.GetJobsResponse.FromString,
+                _registered_method=True)
+        self.WaitForJob = channel.unary_unary(
+                '/weir.v1.Groups/WaitForJob',
+                request_serializer=weir_dot_v1_dot_groups__pb2.WaitForJobRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_groups__pb2.Job.FromString,
+                _registered_method=True)
+        self.CancelJob = channel.unary_unary(
+                '/weir.v1.Groups/CancelJob',
+                request_serializer=weir_dot_v1_dot_groups__pb2.CancelJobRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_groups__pb2.Job.FromString,
+                _registered_method=True)
 
 
 class GroupsServicer(object):
@@ -264,6 +279,30 @@ class GroupsServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetJobs(self, request, context):
+        """Returns the states of jobs. A job is one entry as one group sees it. Needs format 17.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def WaitForJob(self, request, context):
+        """Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
+        the job is unknown, or if the group keeps no outcomes. It may be repeated after any error. Needs
+        format 17.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CancelJob(self, request, context):
+        """Ends a job unless it has ended, and returns the state in which it was. If that is RUNNING, the
+        work may still happen. Other groups still get the entry. Needs format 17.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_GroupsServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -346,6 +385,21 @@ def add_GroupsServicer_to_server(servicer, server):
                     servicer.Redrive,
                     request_deserializer=weir_dot_v1_dot_groups__pb2.RedriveRequest.FromString,
                     response_serializer=weir_dot_v1_dot_groups__pb2.RedriveResponse.SerializeToString,
+            ),
+            'GetJobs': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetJobs,
+                    request_deserializer=weir_dot_v1_dot_groups__pb2.GetJobsRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_groups__pb2.GetJobsResponse.SerializeToString,
+            ),
+            'WaitForJob': grpc.unary_unary_rpc_method_handler(
+                    servicer.WaitForJob,
+                    request_deserializer=weir_dot_v1_dot_groups__pb2.WaitForJobRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_groups__pb2.Job.SerializeToString,
+            ),
+            'CancelJob': grpc.unary_unary_rpc_method_handler(
+                    servicer.CancelJob,
+                    request_deserializer=weir_dot_v1_dot_groups__pb2.CancelJobRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_groups__pb2.Job.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -786,6 +840,87 @@ class Groups(object):
             '/weir.v1.Groups/Redrive',
             weir_dot_v1_dot_groups__pb2.RedriveRequest.SerializeToString,
             weir_dot_v1_dot_groups__pb2.RedriveResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetJobs(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Groups/GetJobs',
+            weir_dot_v1_dot_groups__pb2.GetJobsRequest.SerializeToString,
+            weir_dot_v1_dot_groups__pb2.GetJobsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def WaitForJob(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Groups/WaitForJob',
+            weir_dot_v1_dot_groups__pb2.WaitForJobRequest.SerializeToString,
+            weir_dot_v1_dot_groups__pb2.Job.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CancelJob(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Groups/CancelJob',
+            weir_dot_v1_dot_groups__pb2.CancelJobRequest.SerializeToString,
+            weir_dot_v1_dot_groups__pb2.Job.FromString,
             options,
             channel_credentials,
             insecure,

@@ -66,7 +66,7 @@ impl MemoryGauge {
 
     /// The memory available to a shard that this node leads. Every voter must apply every log entry, so the
     /// fullest connected voter sets the limit. `None` while the cluster's format has no memory limits.
-    pub(crate) fn headroom(&self, voters: impl FnOnce() -> Vec<NodeId>) -> Option<Headroom> {
+    pub(crate) fn headroom(&self, voters: impl Fn() -> Vec<NodeId>) -> Option<Headroom> {
         if !self.router.format.has(Feature::MemoryLimits) {
             return None;
         }
@@ -85,8 +85,8 @@ impl MemoryGauge {
             .values()
             .filter_map(|it| it.memory.as_ref())
             .any(|it| room(&it.total) < room(&own));
-        let voters = if has_fuller_peer { voters() } else { Vec::new() };
-        let connected = voters.into_iter().filter_map(|node| Some((node, self.of(node)?)));
+        let candidates = if has_fuller_peer { voters() } else { Vec::new() };
+        let connected = candidates.into_iter().filter_map(|node| Some((node, self.of(node)?)));
         let (node, memory) = connected.min_by_key(|(_, it)| room(it)).unwrap_or((self.me, own));
         let log_entry_bytes = (memory.room_below(Short) / ENTRIES_PART_OF_ROOM)
             .max(memory.limit_bytes / ENTRIES_PART_OF_LIMIT);
@@ -94,7 +94,19 @@ impl MemoryGauge {
             node,
             memory,
             log_entry_bytes: log_entry_bytes / self.state.machines_count() as u64,
+            is_disk_full: self.is_a_disk_full(voters),
         })
+    }
+
+    /// Whether this node or a connected voter has too little disk space for appends.
+    fn is_a_disk_full(&self, voters: impl Fn() -> Vec<NodeId>) -> bool {
+        let is_low = |free: u64| self.router.disk_free_min.get().is_some_and(|min| free < *min);
+        let is_full = |node: NodeId| {
+            let peer = self.router.peer(node);
+            peer.connected && peer.disk_free.is_some_and(is_low)
+        };
+        is_low(self.router.disk_free_lowest())
+            && (is_low(self.router.disk_free()) || voters().into_iter().any(is_full))
     }
 
     /// Whether a shard may move to this node. It must stay below the first threshold, or else become

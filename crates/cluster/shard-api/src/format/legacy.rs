@@ -1,8 +1,8 @@
 //! Rewrites requests for a cluster whose format is older than they need.
 
-use base::Format;
+use base::{Feature, Format};
 use streams::KeyType;
-use streams::command::{Command, SettlementCommand, Step};
+use streams::command::{Command, GroupCommand, SettlementCommand, Step};
 use streams::delivery::Action;
 use streams::query::Query;
 
@@ -19,8 +19,8 @@ pub fn fit_scan(query: &mut Query, format: Format) {
 }
 
 /// Rewrites a command that needs a newer format into the command that older releases made of the same
-/// request, if they accepted it: they dropped the reason of a retry or release, and knew fewer key
-/// types in a scan.
+/// request, if they accepted it: they dropped a job's result and the reason of a retry or release, and knew
+/// fewer key types in a scan and fewer options of a policy.
 pub fn fit_command(command: &mut Command, format: Format) {
     match command {
         Command::Transaction(transaction) => {
@@ -32,11 +32,18 @@ pub fn fit_command(command: &mut Command, format: Format) {
         }
         Command::Settlement(SettlementCommand::Settle { settlements, .. }) => {
             for (_, action) in settlements {
-                if let Action::Retry { reason, .. } | Action::Release { reason, .. } = action {
-                    reason.clear();
+                match action {
+                    Action::Complete(_) => *action = Action::Ack,
+                    Action::Retry { reason, .. } | Action::Release { reason, .. }
+                        if !format.has(Feature::Reasons) =>
+                    {
+                        reason.clear();
+                    }
+                    _ => {}
                 }
             }
         }
+        Command::Group(GroupCommand::UpdatePolicy { patch, .. }) => patch.fit(format),
         _ => {}
     }
 }

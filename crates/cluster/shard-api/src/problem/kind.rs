@@ -112,6 +112,10 @@ kinds! {
     BlockedLimit = "blocked_limit",
     /// No entry has the field by which a consumer group orders entries or takes turns.
     FieldMissing = "field_missing",
+    /// A consumer group has lately found an entry whose priority is no level.
+    InvalidPriority = "invalid_priority",
+    /// A consumer group has lately dropped outcomes or results of jobs for lack of room.
+    OutcomesDropped = "outcomes_dropped",
     /// A stream forgets request ids so soon that a retry may be stored twice.
     RequestIdsDropped = "request_ids_dropped",
     /// A client has lately sent a command or a script, or selected a database, that only Redis has.

@@ -4,13 +4,15 @@ use super::cause::{Cause, NAME_BYTES_SHOWN};
 use super::kind::ProblemKind;
 
 /// The kinds of problems whose `cause` text contains names of keys and groups, each between single quotes.
-const NAMING_KEYS: [ProblemKind; 7] = [
+const NAMING_KEYS: [ProblemKind; 9] = [
     ProblemKind::MemoryFull,
     ProblemKind::MemoryLow,
     ProblemKind::RejectedEntry,
     ProblemKind::RetentionHeld,
     ProblemKind::BlockedLimit,
     ProblemKind::FieldMissing,
+    ProblemKind::InvalidPriority,
+    ProblemKind::OutcomesDropped,
     ProblemKind::RequestIdsDropped,
 ];
 

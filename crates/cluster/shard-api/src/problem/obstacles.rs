@@ -1,11 +1,11 @@
-//! The problems of entries that hold back others.
+//! The problems that a group has with one of its entries, such as that it holds back others.
 
 use streams::controls::{Obstacle, ObstacleKind};
-use streams::limits::ORDER_BLOCKED_MAX;
+use streams::limits::{ORDER_BLOCKED_MAX, OUTCOMES_MAX};
 
 use crate::problem::{Cause, Problem, ProblemKind};
 
-/// The problem of entries of one kind that hold back others. Names the first of them.
+/// The problem of all obstacles of one kind. Names the first of them.
 pub fn of_obstacles(Obstacle { key, group, id, kind }: &Obstacle, groups_count: usize) -> Problem {
     let group = Cause::from("the group ") + Cause::name_in(key, group) + " of " + Cause::key(key);
     let (kind, cause, next_step) = match kind {
@@ -47,6 +47,21 @@ pub fn of_obstacles(Obstacle { key, group, id, kind }: &Obstacle, groups_count: 
             "compare the field in `weir group policy` with the entries in `weir read`. It must be a field \
              of the entry itself, in the same case, and not a member of a JSON value",
         ),
+        ObstacleKind::InvalidLevel => (
+            ProblemKind::InvalidPriority,
+            Cause::from(format!("the entry {id} has an invalid priority, which counts as 3 in "))
+                + group,
+            "let the producers write a single digit from 1 to 5 into the field of PRIORITYBY; 5 goes first",
+        ),
+        ObstacleKind::OutcomesDropped => (
+            ProblemKind::OutcomesDropped,
+            group
+                + format!(
+                    " had no room for the outcome of the job {id}, so it removed an older one early or \
+                 dropped a result. It has {OUTCOMES_MAX} outcomes, or a node is short of memory or disk space"
+                ),
+            "shorten the time with `weir group policy --keep-outcomes`, or free memory or disk space",
+        ),
     };
     let others = match groups_count {
         0 | 1 => String::new(),
@@ -76,6 +91,8 @@ mod tests {
                 ObstacleKind::HoldsRetention,
                 ObstacleKind::FillsGroup,
                 ObstacleKind::LacksField,
+                ObstacleKind::InvalidLevel,
+                ObstacleKind::OutcomesDropped,
             ] {
                 let obstacle = Obstacle {
                     key: format!("app:{name}").into(),

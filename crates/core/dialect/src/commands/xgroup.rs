@@ -7,6 +7,10 @@ use crate::protocol::arguments::{Args, id, id_or_end, integer, is_word};
 use crate::protocol::error::{Echo, SyntaxError};
 
 pub static HELP: &[&str] = &[
+    "CANCEL <key> <groupname> <id> [REASON <text>]",
+    "    End a job, and return the state in which it was.",
+    "COMPLETE <key> <groupname> <id> <result>",
+    "    Acknowledge an entry with a result.",
     "CREATE <key> <groupname> <id|$> [MKSTREAM] [ENTRIESREAD entries_read]",
     "    Create a group; with MKSTREAM also its stream, if it does not exist.",
     "CREATECONSUMER <key> <groupname> <consumer>",
@@ -33,7 +37,10 @@ pub static HELP: &[&str] = &[
     "    [MAXDELIVER <count> DEADLETTER <key>] [PROTECT]",
     "    [ORDERBY <field>] [MAXPENDING <count>] [JITTER <percent>]",
     "    [FAIRBY <field> [PERKEY <count>]] [RATE <count> <ms>] [MAXBACKLOG <count>]",
+    "    [PRIORITYBY <field>] [KEEPOUTCOMES <ms>]",
     "    Set when pending entries are delivered again, and when they are given up.",
+    "STATE <key> <groupname> <id> [BLOCK <ms>]",
+    "    Return the state of a job; with BLOCK once it has ended.",
 ];
 
 pub fn create(args: Args<'_>) -> Result<Command, SyntaxError> {

@@ -17,7 +17,7 @@ use crate::protocol::arguments::{Args, ids, integer, interval_end, interval_star
 use crate::protocol::error::SyntaxError;
 
 /// The syntax of each option of XGROUP SETPOLICY.
-const FORMS: [&str; 10] = [
+const FORMS: [&str; 12] = [
     "ACKWAIT <ms>",
     "BACKOFF <ms>[,<ms>...]",
     "MAXDELIVER <n> DEADLETTER <key>",
@@ -28,15 +28,47 @@ const FORMS: [&str; 10] = [
     "FAIRBY <field> [PERKEY <n>]",
     "RATE <n> <ms>",
     "MAXBACKLOG <n>",
+    "PRIORITYBY <field>",
+    "KEEPOUTCOMES <ms>",
 ];
 
+/// How many of [`FORMS`] the errors of scripts list. A script can store such an error, so its text never changes.
+const FORMS_OF_SCRIPTS: usize = 10;
+
+/// Who states a policy. A script has only the syntax of its edition (version).
+#[derive(Clone, Copy)]
+enum Author {
+    Client,
+    Script(Edition),
+}
+
+impl Author {
+    fn has(self, feature: Feature) -> bool {
+        match self {
+            Self::Client => true,
+            Self::Script(edition) => edition.has(feature),
+        }
+    }
+
+    fn forms(self) -> &'static [&'static str] {
+        match self {
+            Self::Client => &FORMS,
+            Self::Script(_) => &FORMS[..FORMS_OF_SCRIPTS],
+        }
+    }
+}
+
 pub fn set(args: Args<'_>) -> Result<Command, SyntaxError> {
-    set_in(Edition::NEWEST, args)
+    set_by(Author::Client, args)
 }
 
 /// Parses XGROUP SETPOLICY with the syntax that this edition (version) of scripts has.
 pub(crate) fn set_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
-    let policy = policy(edition, &args[4..])?.map(Box::new);
+    set_by(Author::Script(edition), args)
+}
+
+fn set_by(author: Author, args: Args<'_>) -> Result<Command, SyntaxError> {
+    let policy = policy(author, &args[4..])?.map(Box::new);
     Ok(Command::Group(GroupCommand::SetPolicy {
         key: args[2].clone(),
         group: args[3].clone(),
@@ -80,16 +112,16 @@ pub fn redrive(args: Args<'_>) -> Result<Command, SyntaxError> {
 }
 
 /// Parses the options; `None` if there are none.
-fn policy(edition: Edition, mut rest: &[Bytes]) -> Result<Option<Policy>, SyntaxError> {
+fn policy(author: Author, mut rest: &[Bytes]) -> Result<Option<Policy>, SyntaxError> {
     if rest.is_empty() {
         return Ok(None);
     }
     let mut stated = BTreeMap::new();
     let mut previous: &[u8] = b"";
     while let [keyword, behind @ ..] = rest {
-        rest = match take(edition, &mut stated, keyword, behind) {
-            Err(error) if edition >= Edition::Third => {
-                return Err(error.with_form(&form_of(keyword, previous)));
+        rest = match take(author, &mut stated, keyword, behind) {
+            Err(error) if author.has(Feature::ThirdEdition) => {
+                return Err(error.with_form(&form_of(author, keyword, previous)));
             }
             taken => taken?,
         };
@@ -97,39 +129,40 @@ fn policy(edition: Edition, mut rest: &[Bytes]) -> Result<Option<Policy>, Syntax
     }
     let mut policy = Policy::default();
     stated.into_iter().for_each(|(option, value)| policy.set(option, Some(value)));
-    if policy.has_lone_dead_letter() && !edition.has(Feature::PolicyPatches) {
+    if policy.has_lone_dead_letter() && !author.has(Feature::PolicyPatches) {
         return Err(SyntaxError::DeadLetterAlone);
     }
     match policy.incomplete() {
         None => Ok(Some(policy)),
         Some(PolicyOption::MaxDeliver) => Err(SyntaxError::DeadLetterAlone),
-        Some(option) => {
-            Err(SyntaxError::Syntax.with_form(&form_of(option.row().keyword.as_bytes(), b"")))
-        }
+        Some(option) => Err(SyntaxError::Syntax.with_form(&form_of(
+            author,
+            option.row().keyword.as_bytes(),
+            b"",
+        ))),
     }
 }
 
 /// The syntax to show in the error for an invalid option. If `option` starts with a digit, it is taken as an
 /// extra value of `previous`, whose syntax is shown. For an unknown word, the syntax of all options is shown.
-fn form_of(option: &[u8], previous: &[u8]) -> String {
+fn form_of(author: Author, option: &[u8], previous: &[u8]) -> String {
     let meant = if option.first().is_some_and(u8::is_ascii_digit) { previous } else { option };
     let has_it =
         |form: &&str| form.split(' ').any(|word| is_word(meant, word.trim_start_matches('[')));
-    FORMS
-        .into_iter()
-        .find(has_it)
-        .map_or_else(|| FORMS.map(|form| format!("[{form}]")).join(" "), str::to_owned)
+    let forms = || author.forms().iter().copied();
+    let all = || Vec::from_iter(forms().map(|form| format!("[{form}]"))).join(" ");
+    forms().find(has_it).map_or_else(all, str::to_owned)
 }
 
 /// Parses the values of one keyword into `stated`, and returns the arguments behind them.
 fn take<'a>(
-    edition: Edition,
+    author: Author,
     stated: &mut BTreeMap<PolicyOption, Value>,
     keyword: &[u8],
     behind: &'a [Bytes],
 ) -> Result<&'a [Bytes], SyntaxError> {
     let is_meant = |option: &PolicyOption| {
-        is_word(keyword, option.row().keyword) && edition.has(option.row().feature)
+        is_word(keyword, option.row().keyword) && author.has(option.row().feature)
     };
     let options = Vec::from_iter(PolicyOption::ALL.iter().copied().filter(is_meant));
     let first = *options.first().ok_or(SyntaxError::Syntax)?;
@@ -269,9 +302,16 @@ mod tests {
     #[test]
     fn every_option_of_the_table_has_its_syntax_for_errors() {
         for option in PolicyOption::ALL {
-            let form = form_of(option.row().keyword.as_bytes(), b"");
+            let form = form_of(Author::Client, option.row().keyword.as_bytes(), b"");
             assert!(FORMS.contains(&form.as_str()), "add {option:?} to FORMS");
         }
+    }
+
+    #[test]
+    fn scripts_neither_have_the_options_of_jobs_nor_name_them_in_errors() {
+        let error =
+            set_in(Edition::NEWEST, &args("XGROUP SETPOLICY s g PRIORITYBY p")).unwrap_err();
+        assert!(error.to_string().ends_with("[MAXBACKLOG <n>]"), "{error}");
     }
 
     #[test]

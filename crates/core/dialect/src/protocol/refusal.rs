@@ -74,6 +74,10 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::FairBesideOrder => {
             "ERR FAIRBY and ORDERBY exclude each other; FAIRBY <field> PERKEY 1 keeps the order"
         }
+        Refusal::PriorityBesideOrder => "ERR PRIORITYBY and ORDERBY exclude each other",
+        Refusal::TooManyCancelled => {
+            "ERR the group remembers too many cancelled jobs; retry when its workers have passed them"
+        }
         Refusal::PolicyIncomplete(_) => "ERR an option of the policy needs another that it lacks",
         Refusal::CronWithoutTime => {
             "ERR the shard's leader knows no next time for this CRON and TZ"

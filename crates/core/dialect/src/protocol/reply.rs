@@ -18,8 +18,12 @@ use crate::protocol::refusal::refusal_text;
 use crate::protocol::{key_type, script_reply};
 
 mod info;
+mod job;
 mod listing;
 mod queues;
+mod values;
+
+use values::{bulk_or_null, each, id};
 
 /// The form of a reply where it depends on the command and not on the shard's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +85,7 @@ pub fn write(
         Reply::Policy(None) => out.null(),
         Reply::Policy(Some(found)) => queues::policy(out, found),
         Reply::Holds(holds) => queues::holds(out, holds),
+        Reply::Jobs(jobs) => job::write(out, jobs),
         Reply::Reasons(list) => queues::reasons(out, list),
         Reply::Scheduled(page) => queues::scheduled(out, page),
         Reply::Type(found) => out.simple(found.map_or("none", key_type::name)),
@@ -155,39 +160,6 @@ fn deleted(out: &mut Writer<'_>, done: &Deleted) {
         Deleted::Done => 1,
         Deleted::Kept => 2,
     });
-}
-
-fn bulk_or_null(out: &mut Writer<'_>, text: Option<&Bytes>) {
-    match text {
-        Some(text) => out.bulk(text),
-        None => out.null(),
-    }
-}
-
-fn number_or_null(out: &mut Writer<'_>, name: &str, value: Option<u64>) {
-    out.bulk(name);
-    match value {
-        Some(value) => out.unsigned(value),
-        None => out.null(),
-    }
-}
-
-fn each<T>(out: &mut Writer<'_>, items: &[T], write: impl Fn(&mut Writer<'_>, &T)) {
-    out.array(items.len());
-    items.iter().for_each(|item| write(out, item));
-}
-
-fn id(out: &mut Writer<'_>, id: EntryId) {
-    let mut ms = itoa::Buffer::new();
-    let mut seq = itoa::Buffer::new();
-    let ms = ms.format(id.ms).as_bytes();
-    let seq = seq.format(id.seq).as_bytes();
-    let mut text = [0u8; 41];
-    text[..ms.len()].copy_from_slice(ms);
-    text[ms.len()] = b'-';
-    let end = ms.len() + 1 + seq.len();
-    text[ms.len() + 1..end].copy_from_slice(seq);
-    out.bulk(&text[..end]);
 }
 
 fn ids(out: &mut Writer<'_>, found: &[EntryId]) {

@@ -20,7 +20,7 @@ pub struct Row {
 pub enum Parser {
     Read(fn(Args<'_>) -> Result<Query, SyntaxError>),
     Write(fn(Args<'_>) -> Result<Command, SyntaxError>),
-    /// XREAD: a query that may block.
+    /// XREAD and XGROUP STATE: a query that may block.
     ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
     /// XREADGROUP: a command that may block.
     ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),

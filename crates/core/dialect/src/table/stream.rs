@@ -3,8 +3,9 @@
 use super::row::Parser::{Container, Read, ReadGroup, ReadStreams, Write};
 use super::row::{Row, row};
 use crate::commands::{
-    xack, xadd, xaddall, xautoclaim, xcfgset, xclaim, xdel, xdelex, xextend, xgroup, xgroup_pause,
-    xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread, xschedule, xsetid, xtrim,
+    xack, xadd, xaddall, xautoclaim, xcfgset, xclaim, xdel, xdelex, xextend, xgroup, xgroup_jobs,
+    xgroup_pause, xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread, xschedule, xsetid,
+    xtrim,
 };
 use crate::spec::Keys::{At, None as NoKeys, Streams};
 use crate::spec::flags::{BLOCKING, FAST, FAST_OOM, NONE, OOM};
@@ -115,6 +116,14 @@ pub(super) static ROWS: &[Row] = &[
 
 #[rustfmt::skip]
 static XGROUP: &[Row] = &[
+    row("CANCEL", -5, At(2), NONE, Write(xgroup_jobs::cancel),
+        &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's jobs",
+            "Ends a job of one group, unless it has ended. Returns the state in which it was, as XGROUP STATE does. If that is `running`, the work may still happen.")
+            .with_syntax("<key> <group> <id> [REASON <text>]")),
+    row("COMPLETE", 6, At(2), NONE, Write(xgroup_jobs::complete),
+        &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's outcomes",
+            "Acknowledges one entry, as XACK does. A group with KEEPOUTCOMES keeps the result.")
+            .with_syntax("<key> <group> <id> <result>")),
     row("CREATE", -5, At(2), OOM, Write(xgroup::create),
         &doc(DocGroup::Stream, "5.0.0", "O(1)", "Creates a group that reads from an id on, or from the end with $.")
             .with_syntax("<key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <count>]")),
@@ -157,7 +166,11 @@ static XGROUP: &[Row] = &[
     row("SETPOLICY", -4, At(2), OOM, Write(xgroup_policy::set),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1)",
             "Sets when a group delivers pending entries again, when it gives them up, and what holds deliveries back. Without options the group has no policy, as in Redis.")
-            .with_syntax("<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [[MAXDELIVER <n>] DEADLETTER <key>] [PROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>]")),
+            .with_syntax("<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [[MAXDELIVER <n>] DEADLETTER <key>] [PROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>] [PRIORITYBY <field>] [KEEPOUTCOMES <ms>]")),
+    row("STATE", -5, At(2), BLOCKING, ReadStreams(xgroup_jobs::state),
+        &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's jobs",
+            "Returns the state of a job: waiting, running, retrying, parked, done, dead, cancelled or unknown. In a group with KEEPOUTCOMES, it can block until the job has ended.")
+            .with_syntax("<key> <group> <id> [BLOCK <ms>]")),
 ];
 
 #[rustfmt::skip]

@@ -430,3 +430,18 @@ pub enum CollectionRefusal {
     /// The field to increment, or the sum, is beyond the range of a [`Decimal`].
     DecimalTooLarge,
 }
+
+impl CollectionRefusal {
+    /// Whether Redis has no such limit.
+    pub(crate) fn is_limit(&self) -> bool {
+        match self {
+            Self::TooLong | Self::Full | Self::ReplyTooLarge => true,
+            Self::NotInteger
+            | Self::Overflow
+            | Self::NotANumber
+            | Self::IndexOutOfRange
+            | Self::NotDecimal
+            | Self::DecimalTooLarge => false,
+        }
+    }
+}

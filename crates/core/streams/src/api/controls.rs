@@ -35,6 +35,9 @@ pub struct Holds {
     pub largest: Option<Vec<KeyBacklog>>,
     /// Whether the group has reached MAXPENDING. `None` without MAXPENDING, and before rules V14.
     pub is_pending_full: Option<bool>,
+    /// With PRIORITYBY, the number of blocked entries at each of [`Level::ALL`](super::priority::Level::ALL).
+    /// Otherwise empty.
+    pub blocked_by_level: Vec<u64>,
 }
 
 /// A value of the field of FAIRBY, and how many of its entries the group has read and not finished.
@@ -69,6 +72,11 @@ pub enum ObstacleKind {
     /// This entry lacks the field of the group's ORDERBY or FAIRBY, and so do all others that the replica has
     /// seen. The option then has no effect.
     LacksField,
+    /// The group has lately found this entry with an invalid value in the field of PRIORITYBY.
+    InvalidLevel,
+    /// The group has lately removed an outcome early, or has not kept all of one, when this job ended: it had its
+    /// maximum, or the leader's restriction allowed no growth.
+    OutcomesDropped,
 }
 
 /// A value of the ORDERBY or FAIRBY field that has a pending entry, behind which other entries with

@@ -5,6 +5,7 @@
 use base::{EntryId, Feature};
 use bytes::Bytes;
 
+use super::jobs::JobResult;
 use super::limits::REASON_BYTES_MAX;
 use super::read::{ReadFrom, ReadGroup, ReadLimits, Receiver};
 
@@ -51,7 +52,7 @@ pub struct Fetched<E> {
 }
 
 /// Names one delivery of an entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token {
     pub id: EntryId,
     /// The number of the delivery. The shard never uses a number twice, not even for a group that was
@@ -63,6 +64,8 @@ pub struct Token {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Ack,
+    /// As `Ack`. A group with KEEPOUTCOMES keeps the result.
+    Complete(JobResult),
     /// The entry is due for redelivery after `delay_ms`, or without it after the policy's BACKOFF
     /// delay.
     Retry {
@@ -91,8 +94,28 @@ impl Action {
             Self::Retry { reason, .. }
             | Self::Release { reason, .. }
             | Self::DeadLetter { reason } => Some(reason),
-            Self::Ack | Self::Extend => None,
+            Self::Ack | Self::Complete(_) | Self::Extend => None,
         }
+    }
+
+    /// The result with which the action acknowledges its entry; `None` if it does something else.
+    pub fn result(&self) -> Option<JobResult> {
+        match self {
+            Self::Ack => Some(JobResult::None),
+            Self::Complete(result) => Some(result.clone()),
+            Self::Retry { .. } | Self::Release { .. } | Self::Extend | Self::DeadLetter { .. } => {
+                None
+            }
+        }
+    }
+
+    /// The size of the action's reason or result.
+    pub(crate) fn text_bytes(&self) -> usize {
+        match self {
+            Self::Complete(result) => result.value(),
+            other => other.reason(),
+        }
+        .map_or(0, Bytes::len)
     }
 
     /// Whether the action needs [`Feature::Reasons`].
@@ -100,18 +123,22 @@ impl Action {
         match self {
             Self::Retry { reason, .. } => !reason.is_empty(),
             Self::Release { .. } => *self != Self::RELEASE,
-            Self::Ack | Self::Extend | Self::DeadLetter { .. } => false,
+            Self::Ack | Self::Complete(_) | Self::Extend | Self::DeadLetter { .. } => false,
         }
     }
 }
 
 /// A copy of the beginning of a reason, up to [`REASON_BYTES_MAX`]. Text is cut between characters.
 pub fn cut_reason(reason: &[u8]) -> Bytes {
-    let end = match str::from_utf8(reason) {
-        Ok(text) => text.floor_char_boundary(REASON_BYTES_MAX),
-        Err(_) => reason.len().min(REASON_BYTES_MAX),
+    cut_text(reason, REASON_BYTES_MAX)
+}
+
+pub(crate) fn cut_text(bytes: &[u8], bytes_max: usize) -> Bytes {
+    let end = match str::from_utf8(bytes) {
+        Ok(text) => text.floor_char_boundary(bytes_max),
+        Err(_) => bytes.len().min(bytes_max),
     };
-    Bytes::copy_from_slice(&reason[..end])
+    Bytes::copy_from_slice(&bytes[..end])
 }
 
 /// The result of settling one delivery.

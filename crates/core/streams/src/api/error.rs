@@ -74,6 +74,10 @@ pub enum Refusal {
     CollectionsFull { bytes_max: u64 },
     /// A policy would have both ORDERBY and FAIRBY.
     FairBesideOrder,
+    /// A policy has both PRIORITYBY and ORDERBY.
+    PriorityBesideOrder,
+    /// A group remembers as many cancelled jobs as it may.
+    TooManyCancelled,
     /// A policy patch would leave this option set without another option that it requires.
     PolicyIncomplete(PolicyOption),
     /// The leader knows no time at which a cron expression matches.
@@ -165,9 +169,10 @@ impl Refusal {
     /// transaction or script.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn is_limit(&self) -> bool {
-        use {CollectionRefusal as Collection, StringRefusal as String};
+        use StringRefusal as String;
         match self {
             Self::Script(refusal) => refusal.is_limit(),
+            Self::Collection(refusal) => refusal.is_limit(),
             Self::TooBigToCopy
             | Self::TransactionReadsTooMuch
             | Self::ReadTooLarge
@@ -183,10 +188,8 @@ impl Refusal {
             | Self::AnswerTooLarge
             | Self::ScheduledNameInvalid
             | Self::ScheduledTooFarAhead
-            | Self::String(String::TooLong | String::Full)
-            | Self::Collection(
-                Collection::TooLong | Collection::Full | Collection::ReplyTooLarge,
-            ) => true,
+            | Self::TooManyCancelled
+            | Self::String(String::TooLong | String::Full) => true,
             Self::IdNotAbove
             | Self::ClockAhead
             | Self::IdsExhausted
@@ -213,20 +216,13 @@ impl Refusal {
             | Self::DeadLetterElsewhere
             | Self::NoPolicy
             | Self::FairBesideOrder
+            | Self::PriorityBesideOrder
             | Self::PolicyIncomplete(_)
             | Self::CronWithoutTime
             | Self::RedriveNeedsPolicy { .. }
             | Self::IdsAreNoTimes
             | Self::WrongType
             | Self::String(String::NotInteger | String::Overflow | String::ConditionOnStream)
-            | Self::Collection(
-                Collection::NotInteger
-                | Collection::Overflow
-                | Collection::NotANumber
-                | Collection::IndexOutOfRange
-                | Collection::NotDecimal
-                | Collection::DecimalTooLarge,
-            )
             | Self::Overtaken
             | Self::OutOfTurn
             | Self::Misplaced

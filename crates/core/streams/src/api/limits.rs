@@ -198,7 +198,7 @@ pub const POLICY_STEPS_MAX: usize = 32;
 /// The longest ACKWAIT, step of BACKOFF or DELAY: 30 days.
 pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 
-/// The longest name of the field of ORDERBY or FAIRBY. Every description of the group's policy has it.
+/// The longest name of the field of ORDERBY, FAIRBY or PRIORITYBY. Every description of the group's policy has it.
 pub const ORDER_FIELD_BYTES_MAX: usize = 1024;
 
 /// The most blocked entries of a group; at this limit the group reads no further in its stream. Each
@@ -225,6 +225,28 @@ pub const REASON_BYTES_MAX: usize = 1024;
 
 /// The most memory that the reasons of one group's pending entries take. They all fit into one reply.
 pub const GROUP_REASONS_BYTES_MAX: usize = 1 << 20;
+
+/// The most outcomes that a group keeps. Beyond that, the oldest one goes for each new one.
+pub const OUTCOMES_MAX: u64 = 1_000_000;
+
+/// The longest result of a job. A reply with one result needs no reservation of memory.
+pub const RESULT_BYTES_MAX: usize = 8 << 10;
+
+/// The longest result or reason that an outcome stores in its page. A longer one is stored as a separate part,
+/// which takes no memory.
+pub const OUTCOME_INLINE_BYTES_MAX: usize = 100;
+
+/// The most expired outcomes that one command removes: a few milliseconds of work.
+pub const EXPIRED_OUTCOMES_MAX: usize = 2000;
+
+/// A reply lists the state of no further job once its results and reasons have this many bytes.
+pub const JOB_STATES_BYTES: usize = 1 << 20;
+
+/// The most cancelled jobs that a group has yet to pass. Each takes some 20 bytes of memory.
+pub const CANCELLED_AHEAD_MAX: usize = 1 << 20;
+
+/// The most cancelled jobs of a group that still run and keep their keys. The leader's upkeep examines them all.
+pub const CANCELLED_RUNNING_MAX: usize = 10_000;
 
 /// The shortest interval of XSCHEDULE EVERY. Each repetition costs a log entry.
 pub const REPEAT_MS_MIN: u64 = 10;

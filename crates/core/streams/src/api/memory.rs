@@ -19,10 +19,11 @@ pub enum MemoryKind {
     /// The open blocks of streams, and the indexes of their sealed ones.
     Blocks,
     RequestIds,
+    /// The records of groups, and the summaries of the pages with their outcomes.
     Groups,
     Consumers,
     Pending,
-    /// The state of ORDERBY and FAIRBY: mostly the blocked entries and the queues of their keys.
+    /// The entries that groups hold back: mostly blocked ones with the queues of their keys, and cancelled ones.
     Blocked,
     Schedules,
     Strings,

@@ -62,9 +62,7 @@ impl Policy {
     pub fn feature(&self, at_least: Feature) -> Feature {
         let of_options = self.options().map(|(option, _)| option.row().feature);
         let of_dead_letter = self.has_lone_dead_letter().then_some(Feature::PolicyPatches);
-        let later =
-            |one: Feature, other: Feature| if other.since() > one.since() { other } else { one };
-        of_options.chain(of_dead_letter).fold(at_least, later)
+        of_options.chain(of_dead_letter).fold(at_least, Feature::later)
     }
 
     /// The field of ORDERBY or FAIRBY, whose value is an entry's key.
@@ -81,9 +79,10 @@ impl Policy {
         Some(Rate { deliveries: self.rate_deliveries?, window_ms: self.rate_window_ms? })
     }
 
-    /// The bytes of the dead-letter stream's key and of the name of the ORDERBY or FAIRBY field.
+    /// The bytes of the dead-letter stream's key and of the names of fields.
     pub(crate) fn names_bytes(&self) -> usize {
-        self.dead_letter_stream.iter().chain(self.key_field()).map(Bytes::len).sum()
+        let fields = self.key_field().into_iter().chain(&self.priority_by);
+        self.dead_letter_stream.iter().chain(fields).map(Bytes::len).sum()
     }
 
     /// The delay after the given number of deliveries.

@@ -4,6 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use super::collection::{CollectionType, Reading, SetOperation};
+use super::delivery::Token;
 use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::read::{ReadGroup, ReadLimits};
@@ -69,6 +70,10 @@ pub enum Query {
     Blocker { key: Bytes, group: Bytes, id: EntryId },
     /// XGROUP REASONS: why the pending entries from `start` to `end` were last given back.
     Reasons { key: Bytes, group: Bytes, start: EntryId, end: EntryId },
+    /// XGROUP STATE: the states of jobs of a group.
+    Jobs { key: Bytes, group: Bytes, ids: Vec<EntryId> },
+    /// Whether these tokens are still valid. The reply says what their extensions would get.
+    Tokens { key: Bytes, group: Bytes, tokens: Vec<Token> },
     /// GET, STRLEN and DIGEST.
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.

@@ -13,6 +13,7 @@ use super::controls::Holds;
 use super::delivery::{Fetched, Settled};
 use super::error::Refusal;
 use super::id::StreamNumber;
+use super::jobs::JobStates;
 use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::policy::{Due, Policy, Redriven, Retention};
@@ -102,6 +103,8 @@ pub enum Reply<E> {
     Crons(Vec<Cron>),
     /// XGROUP REASONS, by ascending ids.
     Reasons(Vec<(EntryId, Bytes)>),
+    /// XGROUP STATE and XGROUP CANCEL.
+    Jobs(JobStates),
     /// TYPE; `None` if the key doesn't exist.
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.

@@ -56,6 +56,7 @@ impl<E> Reply<E> {
             | Self::Holds(_)
             | Self::Crons(_)
             | Self::Reasons(_)
+            | Self::Jobs(_)
             | Self::KeysAhead(_)
             | Self::Script(_)
             | Self::Publishing { .. }
@@ -100,6 +101,7 @@ impl<E> Reply<E> {
             Self::KeysAhead(page) => named_items(page.keys.iter().map(|(key, _)| key)),
             Self::Crons(crons) => crons.iter().map(|it| ITEM_BYTES + it.bytes()).sum(),
             Self::Reasons(list) => named_items(list.iter().map(|(_, reason)| reason)),
+            Self::Jobs(jobs) => jobs.states.iter().map(|it| ITEM_BYTES + it.text_bytes()).sum(),
             Self::Holds(holds) => {
                 let largest = holds.largest.iter().flatten().map(|it| &it.value);
                 named_items(holds.blocking.iter().map(|it| &it.value).chain(largest))
@@ -260,6 +262,8 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::DeadLetterElsewhere
         | Refusal::NoPolicy
         | Refusal::FairBesideOrder
+        | Refusal::PriorityBesideOrder
+        | Refusal::TooManyCancelled
         | Refusal::PolicyIncomplete(_)
         | Refusal::CronWithoutTime
         | Refusal::IdsAreNoTimes

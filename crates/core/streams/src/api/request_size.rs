@@ -1,6 +1,7 @@
 //! Approximate sizes of the parts of a request, in bytes. They count against the limits of queues and
 //! messages, and never decide what `apply` does.
 
+use base::EntryId;
 use bytes::Bytes;
 
 use super::collection::{Change, MemberRange, Reading};
@@ -41,8 +42,19 @@ impl List for AddMulti {
 
 impl List for Vec<(Token, Action)> {
     fn list_bytes(&self) -> usize {
-        let reasons = self.iter().map(|(_, action)| action.reason().map_or(0, Bytes::len));
-        size_of_val(&self[..]) + reasons.sum::<usize>()
+        size_of_val(&self[..]) + self.iter().map(|(_, action)| action.text_bytes()).sum::<usize>()
+    }
+}
+
+impl List for Vec<Token> {
+    fn list_bytes(&self) -> usize {
+        size_of_val(&self[..])
+    }
+}
+
+impl List for Vec<EntryId> {
+    fn list_bytes(&self) -> usize {
+        self.len() * ID
     }
 }
 

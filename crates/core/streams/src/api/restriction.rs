@@ -17,6 +17,8 @@ pub struct Restriction {
     pub admits_consumers: bool,
     /// Whether the command may add request ids to streams that remember more ids than they guarantee.
     pub admits_surplus_ids: bool,
+    /// Whether the outcomes of jobs may grow. If not, each new one replaces the oldest of its group.
+    pub admits_outcomes: bool,
     /// The limits on the command's group reads, by stream. Reads of other streams are not limited.
     pub intakes: BTreeMap<Bytes, Intake>,
 }
@@ -41,6 +43,7 @@ impl Restriction {
             admits_groups: true,
             admits_consumers: true,
             admits_surplus_ids: true,
+            admits_outcomes: true,
             intakes: BTreeMap::new(),
         }
     }

@@ -20,6 +20,7 @@ pub enum Rules {
     V14,
     V15,
     V16,
+    V17,
 }
 
 /// Something that `apply` does differently from some version of the rules on.
@@ -139,6 +140,8 @@ pub enum Behaviour {
     UniformAppendCosts,
     /// The kept reply to a transaction that only reads a short range has the entries themselves, not their ids.
     LoneReadKeepsEntries,
+    /// The leader's restriction can keep the outcomes of jobs from growing.
+    OutcomeRestrictions,
 }
 
 impl Behaviour {
@@ -194,14 +197,24 @@ impl Behaviour {
             | Self::OutageKeepsWatches
             | Self::LoneReadKeepsEntries
             | Self::UniformAppendCosts => Rules::V16,
+            Self::OutcomeRestrictions => Rules::V17,
         }
     }
 }
 
 impl Rules {
     /// All versions, in the order of the numbers by which they are encoded.
-    pub const ALL: [Self; 8] =
-        [Self::V1, Self::V10, Self::V11, Self::V12, Self::V13, Self::V14, Self::V15, Self::V16];
+    pub const ALL: [Self; 9] = [
+        Self::V1,
+        Self::V10,
+        Self::V11,
+        Self::V12,
+        Self::V13,
+        Self::V14,
+        Self::V15,
+        Self::V16,
+        Self::V17,
+    ];
 
     /// The rules of [`Format::NEWEST`].
     pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
@@ -227,6 +240,7 @@ impl Rules {
             Self::V14 => Feature::RulesV14,
             Self::V15 => Feature::RulesV15,
             Self::V16 => Feature::RulesV16,
+            Self::V17 => Feature::RulesV17,
         }
     }
 
@@ -242,6 +256,7 @@ impl Rules {
             Self::V14 => "just",
             Self::V15 => "lean",
             Self::V16 => "bounded",
+            Self::V17 => "accountable",
         })
     }
 }

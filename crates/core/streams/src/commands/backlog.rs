@@ -63,12 +63,17 @@ impl State {
     pub(crate) fn acknowledged_by<'a>(&self, command: &'a Command) -> Acknowledged<'a> {
         let mut all = Acknowledged::new();
         for step in command.with_steps() {
-            if let Command::Settlement(
-                SettlementCommand::Ack { key, group: name, ids }
-                | SettlementCommand::AckDelete { key, group: name, ids, .. },
-            ) = step
-                && let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name))
-            {
+            let (key, name, ids) = match step {
+                Command::Settlement(
+                    SettlementCommand::Ack { key, group, ids }
+                    | SettlementCommand::AckDelete { key, group, ids, .. },
+                ) => (key, group, &ids[..]),
+                Command::Settlement(SettlementCommand::Complete { key, group, id, .. }) => {
+                    (key, group, std::slice::from_ref(id))
+                }
+                _ => continue,
+            };
+            if let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name)) {
                 let counts =
                     |id: &&EntryId| group.pending.get(id).is_some_and(|it| !it.history.is_removed);
                 all.entry((key, name)).or_default().extend(ids.iter().filter(counts));

@@ -64,7 +64,7 @@ fn other_bytes(key: &Key, rules: Rules) -> u64 {
     for (name, group) in stream.groups.iter() {
         let names: usize = group.consumers.iter().map(|(_, consumer)| consumer.name.len()).sum();
         let count = 1 + group.pending.len() + group.consumers.len();
-        bytes += group.blocked_count() * BLOCKED_BYTES;
+        bytes += (group.blocked_count() + group.cancelled_count() as u64) * BLOCKED_BYTES;
         bytes += group.reasons.as_ref().map_or(0, |reasons| reasons.bytes as u64);
         bytes += (name.len() + names) as u64 + count as u64 * ITEM_BYTES;
     }
@@ -115,6 +115,7 @@ impl Stream {
             let Some(group) = self.group_mut(&name) else { continue };
             group.set_policy(None);
             group.meta.change().last_dead_letter = None;
+            self.follow_keep_outcomes(&name);
         }
     }
 
@@ -131,6 +132,9 @@ impl Stream {
             }
             if let Some(reasons) = &mut group.reasons {
                 reasons.texts = reasons.texts.copy();
+            }
+            if let Some(cancelled) = &mut group.cancelled {
+                **cancelled = cancelled.copy();
             }
             group.meta.mark_changed();
             group.listed = true;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::command::Add;
 use crate::api::error::{Fault, Stop};
+use crate::api::jobs::End;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
@@ -18,6 +19,7 @@ use crate::data::stream::Stream;
 
 use super::context::ApplyContext;
 use super::letter_metadata::NewMetadata;
+use super::outcomes::Ends;
 
 /// Why a group gave up an entry and made it a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +73,7 @@ impl ApplyContext<'_> {
     ) -> Result<usize, Fault> {
         let mut moved = 0;
         let mut may_deliver_more = false;
+        let mut ends = None;
         for entry in given_up {
             let Some(stream) = self.state.find_stream(key) else { break };
             let Some(group) = stream.groups.get(name) else { break };
@@ -80,13 +83,14 @@ impl ApplyContext<'_> {
                 break;
             }
             let Some(own) = stream.fields(self.blocks, entry.id)? else { continue };
+            let reason = Bytes::from(entry.explanation(group));
             let metadata = NewMetadata {
                 stream: key,
                 id: entry.id,
                 group: name,
                 consumer: &group.last_consumer_name(pending),
                 deliveries: entry.deliveries,
-                reason: &entry.explanation(group),
+                reason: &reason,
             };
             let fields = metadata.behind(&own, self.state.rules);
             let add = Add { key: dead.clone(), fields, ..Add::default() };
@@ -111,11 +115,15 @@ impl ApplyContext<'_> {
                 group.note_time_out(entry.id);
                 moved += usize::from(group.drop_pending(entry.id));
                 may_deliver_more = group.waits_for_pending();
+                if !is_planted(Bug::OutcomeMissing) {
+                    ends.get_or_insert_with(|| Ends::of(group)).add(entry.id, End::Dead { reason });
+                }
             }
         }
         if may_deliver_more {
             self.wake_readers(key, name);
         }
+        self.record(key, name, ends.unwrap_or_default())?;
         self.count(key, name, Activity::of_dead_letters(moved));
         Ok(moved)
     }

@@ -30,14 +30,6 @@ impl ApplyContext<'_> {
 }
 
 impl Stream {
-    pub(super) fn contains(&self, blocks: &dyn Blocks, id: EntryId) -> Result<bool, Fault> {
-        match self.locate(blocks, id)? {
-            None => Ok(false),
-            Some(span) if span.is_edge(id) => Ok(true),
-            Some(span) => Ok(self.find_in(blocks, &span, id, |_| ())?.is_some()),
-        }
-    }
-
     /// Deletes an entry. Returns whether it existed.
     pub(super) fn delete_id(
         &mut self,

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token, cut_reason};
 use crate::api::error::{Refusal, Stop};
+use crate::api::jobs::End;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
@@ -20,6 +21,7 @@ use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::{Cause, GivenUp};
+use super::outcomes::Ends;
 use super::read_group::Portion;
 
 impl ApplyContext<'_> {
@@ -69,8 +71,10 @@ impl ApplyContext<'_> {
         let mut may_deliver_more = false;
         let mut acked = 0;
         let mut reasons_bytes = 0;
+        let mut ends = Ends::of(group);
         for (token, action) in settlements {
             let Some(pending) = group.delivery(*token) else {
+                may_deliver_more |= group.settle_cancelled(*token, action, now_ms);
                 results.push(Settled::NotYours);
                 continue;
             };
@@ -93,7 +97,7 @@ impl ApplyContext<'_> {
                 Action::Retry { .. } => {
                     group.is_exhausted(rules, deliveries).then_some(Cause::Deliveries)
                 }
-                Action::Ack | Action::Release { .. } | Action::Extend => None,
+                Action::Ack | Action::Complete(_) | Action::Release { .. } | Action::Extend => None,
             };
             if let Some(cause) = cause {
                 result =
@@ -101,13 +105,17 @@ impl ApplyContext<'_> {
                 group = self.group_of_key(key, name)?;
             }
             may_deliver_more |= matches!(action, Action::Retry { .. } | Action::Release { .. });
-            acked += usize::from(matches!(action, Action::Ack));
+            if let Some(of_job) = action.result() {
+                acked += 1;
+                ends.add(token.id, End::Done(of_job));
+            }
             results.push(result);
         }
         let has_freed = acked > 0 && group.waits_for_pending();
         if may_deliver_more || has_freed {
             self.wake_readers(key, name);
         }
+        self.record(key, name, ends)?;
         self.count(key, name, Activity::of_acknowledgements(acked));
         self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * settlements.len() + reasons_bytes);
         Ok(Reply::Settled(results))
@@ -120,10 +128,26 @@ impl ApplyContext<'_> {
 
 impl Group {
     /// The pending entry of a token that is still valid.
-    fn delivery(&self, token: Token) -> Option<Pending> {
+    pub(crate) fn delivery(&self, token: Token) -> Option<Pending> {
         let pending = self.pending.get(&token.id)?;
         (pending.token()?.get() == token.number || is_planted(Bug::FormerOwnerSettles))
             .then_some(*pending)
+    }
+
+    /// Notes what the worker of a cancelled job says. Returns whether that has freed the job's key.
+    fn settle_cancelled(&mut self, token: Token, action: &Action, now_ms: u64) -> bool {
+        if self
+            .cancelled_run(token.id)
+            .and_then(Pending::token)
+            .is_none_or(|it| it.get() != token.number)
+        {
+            return false;
+        }
+        if *action == Action::Extend {
+            self.extend_cancelled_run(token.id, now_ms);
+            return false;
+        }
+        self.end_cancelled_run(token.id)
     }
 
     /// Applies `action` to a pending entry. If the entry becomes a dead letter, the caller moves it afterwards.
@@ -136,7 +160,7 @@ impl Group {
         now_ms: u64,
     ) -> Settled {
         let (deliveries, delay_ms) = match action {
-            Action::Ack => {
+            Action::Ack | Action::Complete(_) => {
                 self.drop_pending(id);
                 return Settled::Done;
             }

@@ -33,6 +33,8 @@ impl ApplyContext<'_> {
                 group.note_settlement(rules, *id, now_ms);
                 group.set_pending(*id, pending.extended(now_ms));
                 extended.push(*id);
+            } else if group.cancelled_run(*id).is_some_and(|run| run.owner() == Some(consumer)) {
+                group.extend_cancelled_run(*id, now_ms);
             }
         }
         self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * extended.len());

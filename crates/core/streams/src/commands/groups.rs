@@ -60,6 +60,12 @@ impl ApplyContext<'_> {
         if skips_blocked && (start == GroupStart::Last || last_id > group.meta.last_id) {
             group.skip_blocked();
         }
+        if last_id <= group.meta.last_id
+            && let Some(cancelled) = &mut group.cancelled
+        {
+            // Unless a seek goes forward, it asks for all later entries.
+            cancelled.forget_within(&(last_id..=EntryId::MAX));
+        }
         group.move_to(last_id);
         group.meta.change().entries_read = entries_read.map(|read| read.min(added));
         stream.recount_ahead(self.blocks, name)?;
@@ -92,6 +98,7 @@ impl ApplyContext<'_> {
         let rules = self.state.rules;
         let group = self.group_of_key(key, name)?;
         let gives_back = group.meta.policy.is_some();
+        let may_free_keys = group.has_cancelled_runs();
         let dropped =
             if gives_back { group.dismiss_consumer(who) } else { group.drop_consumer(who) };
         let given_back = group.give_back(rules, now_ms, UPKEEP_ENTRIES_MAX);
@@ -102,7 +109,7 @@ impl ApplyContext<'_> {
             );
             self.events.push(Event::ConsumerDeleted { key: key.clone(), group: name.clone() });
         }
-        if given_back > 0 {
+        if given_back > 0 || may_free_keys {
             self.wake_readers(key, name);
         }
         self.state.update_upkeep(key);

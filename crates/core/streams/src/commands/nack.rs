@@ -28,7 +28,9 @@ impl ApplyContext<'_> {
         let reason = cut_reason(&nack.reason);
         let mut released = 0;
         let mut given_up = Vec::new();
+        let mut frees_key = false;
         for id in &nack.ids {
+            frees_key |= group.end_cancelled_run(*id);
             let before = group.pending.get(id).map(|pending| pending.deliveries());
             let forced = || -> Result<Option<u64>, Fault> {
                 Ok((nack.force && stream.contains(blocks, *id)?).then_some(0))
@@ -70,7 +72,7 @@ impl ApplyContext<'_> {
         }
         stream.put_group(&nack.group, group);
         self.give_up(&nack.key, &nack.group, &given_up)?;
-        if released > 0 {
+        if released > 0 || frees_key {
             self.wake_readers(&nack.key, &nack.group);
             self.state
                 .note_dirty_bytes((dirty::PENDING_ENTRY_BYTES + reason.len()) * nack.ids.len());

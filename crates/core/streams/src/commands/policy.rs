@@ -42,6 +42,7 @@ impl ApplyContext<'_> {
         let reorders = group.set_policy(policy.map(|policy| policy.compact().into()));
         let reordered =
             if reorders { group.pending.len() + group.blocked_count() as usize } else { 0 };
+        stream.follow_keep_outcomes(name);
         if !had_bound {
             stream.recount_ahead(self.blocks, name)?;
         }
@@ -87,14 +88,16 @@ impl ApplyContext<'_> {
 
     /// Does what is due in a group, for up to [`UPKEEP_ENTRIES_MAX`] entries: gives back those of
     /// deleted consumers and, among `ids`, gives up those that were delivered too often and forgets
-    /// those that the stream no longer has. Also reads unknown keys, and removes a pause whose time
-    /// is over. Returns the number of changes.
+    /// those that the stream no longer has. Also reads unknown keys, frees the keys of cancelled jobs that have
+    /// timed out, and removes a pause whose time is over. Returns the number of changes.
     pub(super) fn group_due(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
         let Self { now_ms, blocks, .. } = *self;
         let rules = self.state.rules;
         let Some(stream) = self.state.stream_mut(key)? else { return Ok(Reply::Count(0)) };
         let Some(mut group) = stream.take_group(name) else { return Ok(Reply::Count(0)) };
         let mut done = group.give_back(rules, now_ms, UPKEEP_ENTRIES_MAX);
+        let timed_out = Vec::from_iter(group.timed_out_runs(rules, now_ms));
+        done += timed_out.into_iter().filter(|id| group.end_cancelled_run(*id)).count();
         let mut budget = BlockBudget::default();
         let resumes = group.is_pause_over(now_ms);
         if resumes {
@@ -143,6 +146,9 @@ impl Policy {
         }
         if self.order_by.is_some() && self.fair_by.is_some() {
             return Err(Refusal::FairBesideOrder);
+        }
+        if self.order_by.is_some() && self.priority_by.is_some() {
+            return Err(Refusal::PriorityBesideOrder);
         }
         if self.key_field().is_some_and(|field| field.len() > ORDER_FIELD_BYTES_MAX) {
             return Err(Refusal::NameTooLong);

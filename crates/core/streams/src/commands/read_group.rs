@@ -14,6 +14,7 @@ use crate::api::activity::Activity;
 use crate::api::command::{ReadFrom, ReadGroup};
 use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
+use crate::api::jobs::End;
 use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
 use crate::api::restriction::Intake;
 use crate::api::rules::{Behaviour, Rules};
@@ -31,6 +32,7 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::GivenUp;
 use super::delivery_preview::{check_groups, stream_with_last};
+use super::outcomes::Ends;
 
 /// An entry to deliver, and with CLAIM its previous delivery.
 type Delivered = (EntryId, Option<PreviousDelivery>);
@@ -132,7 +134,9 @@ impl ApplyContext<'_> {
         group.charge_rate(now_ms, entries.len() - uncounted);
         // The read may have dropped a pending entry, which frees its key and its room.
         let may_deliver_more = group.waits_for_pending();
+        let ends = ends_by_no_ack(&group, read, from, &entries);
         stream.put_group(&read.group, group);
+        self.record(key, &read.group, ends)?;
         if let Some(left) =
             self.state.running.restriction.as_mut().and_then(|it| it.intakes.get_mut(key))
         {
@@ -153,6 +157,16 @@ impl ApplyContext<'_> {
         self.give_up(key, &read.group, &exhausted)?;
         Ok(Portion { entries, is_last: has_last })
     }
+}
+
+/// The jobs that a read with NOACK has ended: those of its entries that are not pending afterwards.
+fn ends_by_no_ack(group: &Group, read: &ReadGroup, from: ReadFrom, entries: &[Delivered]) -> Ends {
+    let mut ends = Ends::of(group);
+    if read.no_ack && from == ReadFrom::New && group.meta.outcomes.is_some() {
+        let ended = entries.iter().filter(|(id, _)| group.pending.get(id).is_none());
+        ended.for_each(|(id, _)| ends.add(*id, End::DONE));
+    }
+    ends
 }
 
 fn deliveries(stream: &Stream, delivered: Vec<Delivered>) -> Vec<Delivery<EntryRef>> {
@@ -237,7 +251,7 @@ impl ReadingConsumer<'_> {
         let mut delivered = self.deliver_again(read, entries_max)?;
         let new_max =
             self.group.room(self.rules, self.now_ms, entries_max - delivered.len() as u64);
-        let further = if self.group.is_ordered() {
+        let further = if self.group.is_ordered() || self.group.cancelled_ahead_count() > 0 {
             self.deliver_in_order(read, new_max)?
         } else {
             self.deliver_next(read, new_max)?

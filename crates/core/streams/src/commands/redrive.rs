@@ -196,7 +196,8 @@ impl ApplyContext<'_> {
         let stream = self.state.find_stream_mut(&origin.stream);
         if let Some(group) = stream.and_then(|stream| stream.group_mut(&origin.group)) {
             let is_passed = id <= group.meta.last_id;
-            if group.order_field().is_none() || !is_passed || group.pending.get(&id).is_some() {
+            group.reopen(id);
+            if !group.has_keys() || !is_passed || group.pending.get(&id).is_some() {
                 group.release_until(self.now_ms, id, 0);
             } else if !group.is_unfinished(id) {
                 group.order_mut().insert(id, Key::Unknown, Stage::Blocked);

@@ -5,6 +5,7 @@ use crate::api::command::{
     SettlementCommand, ShardCommand, StreamCommand,
 };
 use crate::api::error::{Fault, Refusal};
+use crate::api::jobs::JobResult;
 use crate::api::reply::Reply;
 
 use super::context::{ApplyContext, Outcome};
@@ -63,6 +64,7 @@ impl ApplyContext<'_> {
             StreamCommand::Retain { key, retention, from } => self.retain(key, *retention, *from),
             StreamCommand::DeleteIdle { key } => self.delete_idle(key),
             StreamCommand::ExpireIds { key } => self.expire_ids(key),
+            StreamCommand::ExpireOutcomes { key } => self.expire_outcomes(key),
         }
     }
 
@@ -109,7 +111,15 @@ impl ApplyContext<'_> {
             SettlementCommand::AckDelete { key, group, ids, references } => {
                 self.ack_delete(key, group, ids, *references)
             }
-            SettlementCommand::Ack { key, group, ids } => self.ack(key, group, ids),
+            SettlementCommand::Ack { key, group, ids } => {
+                self.ack(key, group, ids, &JobResult::None)
+            }
+            SettlementCommand::Complete { key, group, id, result } => {
+                self.ack(key, group, &[*id], result)
+            }
+            SettlementCommand::Cancel { key, group, id, reason } => {
+                self.cancel(key, group, *id, reason)
+            }
             SettlementCommand::Nack(nack) => self.nack(nack),
             SettlementCommand::Extend { key, group, consumer, ids } => {
                 self.extend(key, group, consumer, ids)

@@ -303,7 +303,7 @@ impl ApplyContext<'_> {
 
     /// Changes the timetable of a stream that exists, charges what the next checkpoint has to write
     /// for that, and sets the stream's timer.
-    fn change_timetable(
+    pub(super) fn change_timetable(
         &mut self,
         key: &[u8],
         change: impl FnOnce(&mut Timetable, &dyn Blocks) -> Result<(), Fault>,

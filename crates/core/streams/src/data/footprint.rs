@@ -78,7 +78,10 @@ impl Stream {
             .with(MemoryKind::RequestIds, self.idempotence.heap_bytes())
             .with(
                 MemoryKind::Groups,
-                self.groups.heap_bytes() + self.bounds.heap_bytes() + self.group_index.heap_bytes(),
+                self.groups.heap_bytes()
+                    + self.bounds.heap_bytes()
+                    + self.group_index.heap_bytes()
+                    + self.timetable.as_ref().map_or(0, |it| it.outcomes.heap_bytes()),
             )
             .with(MemoryKind::Schedules, self.timetable.heap_bytes())
             .with(MemoryKind::Buffers, self.unsaved_bytes())
@@ -121,7 +124,7 @@ impl Group {
             own,
             consumers,
             pending,
-            blocked: self.order.heap_bytes(),
+            blocked: self.order.heap_bytes() + self.cancelled.heap_bytes(),
         })
     }
 }

@@ -2,6 +2,8 @@
 
 pub(crate) mod backlog;
 pub(crate) mod calls;
+pub(crate) mod cancelled;
+mod cancelling;
 pub(crate) mod claim_order;
 pub(super) mod controls;
 pub(crate) mod deadlines;
@@ -12,6 +14,8 @@ pub(crate) mod group_index;
 mod group_search;
 mod invariants;
 pub(super) mod jitter;
+mod job_state;
+mod keeping_outcomes;
 pub(crate) mod losses;
 pub(crate) mod offer;
 pub(crate) mod pending;
@@ -21,3 +25,4 @@ pub(crate) mod rate;
 pub(crate) mod reader_view;
 pub(crate) mod reasons;
 pub(super) mod retry_line;
+pub(crate) mod warnings;

@@ -13,6 +13,8 @@
 //! "s" stream 4 group 5 chunk u64          a chunk of its line of keys, for FAIRBY
 //! "s" stream 4 group 6 chunk u64          a chunk of the times of its last deliveries, for RATE
 //! "s" stream 4 group 7 chunk u64          a chunk of the reasons of its pending entries
+//! "s" stream 4 group 8 chunk u64          a chunk of the cancelled jobs ahead of it
+//! "s" stream 4 group 9 chunk u64          a chunk of its cancelled runs
 //! "s" stream 5 block u64                  a sealed block
 //! "s" stream 6 chunk u64                  a chunk of its request ids with their texts
 //! "s" stream 7 page u64                   a page of its block index
@@ -20,9 +22,11 @@
 //! "s" stream 9                            the counters of its timetable
 //! "s" stream 10 chunk u64                 a chunk of the summaries of its pages of scheduled entries
 //! "s" stream 11 chunk u64                 a chunk of the summaries of its pages of their names
-//! "s" stream 12 number u64                such a page, or the long fields of a scheduled entry
+//! "s" stream 12 number u64                a page of its timetable, or a long text that belongs to one
 //! "s" stream 13 part u64                  elements, if the key is a collection
 //! "s" stream 14 tier u64 chunk u64        a chunk of the fingerprints of its request ids
+//! "s" stream 15 list u64 chunk u64        a chunk of the summaries of the pages of a group's outcomes
+//! "s" stream 16 list u64 chunk u64        a chunk of the summaries of the pages of their ages
 //! "s" stream 20                           when it was last touched, for IDLE-MS
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
@@ -44,6 +48,7 @@ use crate::api::session::{ReadSession, SessionId};
 
 use super::groups::group::GroupNumber;
 use super::idempotence::window::Tier;
+use super::timetable::outcome::ListNumber;
 
 const STREAM: u8 = b's';
 const SESSION: u8 = b'x';
@@ -63,6 +68,8 @@ const TIMETABLE_NAMES: u8 = 11;
 const TIMETABLE_FETCHED: u8 = 12;
 const ELEMENTS: u8 = 13;
 const FINGERPRINTS: u8 = 14;
+const OUTCOMES: u8 = 15;
+const OUTCOME_AGES: u8 = 16;
 const TOUCHED: u8 = 20;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
@@ -77,6 +84,8 @@ const GROUP_KEYS: u8 = 4;
 const GROUP_TURNS: u8 = 5;
 const GROUP_RATE: u8 = 6;
 const GROUP_REASONS: u8 = 7;
+const GROUP_CANCELLED: u8 = 8;
+const GROUP_CANCELLED_RUNS: u8 = 9;
 
 /// The decoded key of a checkpoint part. A part is one key and value that a checkpoint stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +102,8 @@ pub(crate) enum PartKey {
     TurnChunk(StreamNumber, GroupNumber, u64),
     RateChunk(StreamNumber, GroupNumber, u64),
     ReasonChunk(StreamNumber, GroupNumber, u64),
+    CancelledChunk(StreamNumber, GroupNumber, u64),
+    CancelledRunChunk(StreamNumber, GroupNumber, u64),
     Block(BlockKey),
     Touched(StreamNumber),
     Expiry(StreamNumber),
@@ -106,13 +117,15 @@ pub(crate) enum PartKey {
     Progress(StreamNumber),
 }
 
-/// A part with scheduled entries.
+/// A part with scheduled entries or outcomes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimetablePart {
     Counters,
     EntrySummaries(u64),
     NameSummaries(u64),
     Fetched(u64),
+    OutcomeSummaries(ListNumber, u64),
+    AgeSummaries(ListNumber, u64),
 }
 
 impl PartKey {
@@ -144,13 +157,13 @@ impl PartKey {
                 key.push(GROUP_META);
             }
             Self::PendingChunk(stream, group, chunk) => {
-                put_chunk(&mut key, stream, group, GROUP_PENDING, chunk);
+                put_chunk(&mut key, stream, group, GROUP_PENDING, chunk)
             }
             Self::ConsumerChunk(stream, group, chunk) => {
-                put_chunk(&mut key, stream, group, GROUP_CONSUMERS, chunk);
+                put_chunk(&mut key, stream, group, GROUP_CONSUMERS, chunk)
             }
             Self::KeyChunk(stream, group, chunk) => {
-                put_chunk(&mut key, stream, group, GROUP_KEYS, chunk);
+                put_chunk(&mut key, stream, group, GROUP_KEYS, chunk)
             }
             Self::TurnChunk(stream, group, chunk) => {
                 put_chunk(&mut key, stream, group, GROUP_TURNS, chunk)
@@ -160,6 +173,12 @@ impl PartKey {
             }
             Self::ReasonChunk(stream, group, chunk) => {
                 put_chunk(&mut key, stream, group, GROUP_REASONS, chunk)
+            }
+            Self::CancelledChunk(stream, group, chunk) => {
+                put_chunk(&mut key, stream, group, GROUP_CANCELLED, chunk)
+            }
+            Self::CancelledRunChunk(stream, group, chunk) => {
+                put_chunk(&mut key, stream, group, GROUP_CANCELLED_RUNS, chunk)
             }
             Self::Touched(stream) => put(&mut key, stream, TOUCHED, &[]),
             Self::Expiry(stream) => put(&mut key, stream, EXPIRY, &[]),
@@ -193,6 +212,8 @@ impl PartKey {
             | Self::TurnChunk(stream, ..)
             | Self::RateChunk(stream, ..)
             | Self::ReasonChunk(stream, ..)
+            | Self::CancelledChunk(stream, ..)
+            | Self::CancelledRunChunk(stream, ..)
             | Self::Touched(stream)
             | Self::Expiry(stream)
             | Self::Watch(stream)
@@ -243,17 +264,13 @@ impl PartKey {
                     GROUP_TURNS => Self::TurnChunk(stream, group, number(from)?),
                     GROUP_RATE => Self::RateChunk(stream, group, number(from)?),
                     GROUP_REASONS => Self::ReasonChunk(stream, group, number(from)?),
+                    GROUP_CANCELLED => Self::CancelledChunk(stream, group, number(from)?),
+                    GROUP_CANCELLED_RUNS => Self::CancelledRunChunk(stream, group, number(from)?),
                     _ => return Err(()),
                 }
             }
             BLOCK => Self::Block(BlockKey { stream, block: BlockNumber(number(from)?) }),
             PRODUCERS => Self::ProducerChunk(stream, number(from)?),
-            TIMETABLE => Self::Timetable(stream, TimetablePart::Counters),
-            TIMETABLE_ENTRIES => {
-                Self::Timetable(stream, TimetablePart::EntrySummaries(number(from)?))
-            }
-            TIMETABLE_NAMES => Self::Timetable(stream, TimetablePart::NameSummaries(number(from)?)),
-            TIMETABLE_FETCHED => Self::Timetable(stream, TimetablePart::Fetched(number(from)?)),
             ELEMENTS => Self::Elements(stream, number(from)?),
             FINGERPRINTS => {
                 let tier = *Tier::ALL.get(number(from)? as usize).ok_or(())?;
@@ -262,9 +279,21 @@ impl PartKey {
             TOUCHED => Self::Touched(stream),
             EXPIRY => Self::Expiry(stream),
             WATCH => Self::Watch(stream),
-            _ => return Err(()),
+            _ => Self::Timetable(stream, read_timetable(kind, from)?),
         })
     }
+}
+
+fn read_timetable(kind: u8, from: &mut Fields<'_, ()>) -> Result<TimetablePart, ()> {
+    Ok(match kind {
+        TIMETABLE => TimetablePart::Counters,
+        TIMETABLE_ENTRIES => TimetablePart::EntrySummaries(number(from)?),
+        TIMETABLE_NAMES => TimetablePart::NameSummaries(number(from)?),
+        TIMETABLE_FETCHED => TimetablePart::Fetched(number(from)?),
+        OUTCOMES => TimetablePart::OutcomeSummaries(ListNumber(number(from)?), number(from)?),
+        OUTCOME_AGES => TimetablePart::AgeSummaries(ListNumber(number(from)?), number(from)?),
+        _ => return Err(()),
+    })
 }
 
 fn number(from: &mut Fields<'_, ()>) -> Result<u64, ()> {
@@ -297,6 +326,12 @@ fn put_timetable(key: &mut Vec<u8>, stream: StreamNumber, part: TimetablePart) {
         TimetablePart::EntrySummaries(chunk) => put(key, stream, TIMETABLE_ENTRIES, &[chunk]),
         TimetablePart::NameSummaries(chunk) => put(key, stream, TIMETABLE_NAMES, &[chunk]),
         TimetablePart::Fetched(number) => put(key, stream, TIMETABLE_FETCHED, &[number]),
+        TimetablePart::OutcomeSummaries(list, chunk) => {
+            put(key, stream, OUTCOMES, &[list.0, chunk])
+        }
+        TimetablePart::AgeSummaries(list, chunk) => {
+            put(key, stream, OUTCOME_AGES, &[list.0, chunk])
+        }
     }
 }
 

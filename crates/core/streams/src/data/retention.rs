@@ -154,6 +154,8 @@ impl Stream {
 
     /// Whether the leader has to look after the stream as time passes.
     pub(crate) fn needs_upkeep(&self) -> bool {
-        self.meta.retention.is_set() || self.least(Criterion::Upkeep).is_some()
+        self.meta.retention.is_set()
+            || self.least(Criterion::Upkeep).is_some()
+            || self.outcomes_due_ms().is_some()
     }
 }

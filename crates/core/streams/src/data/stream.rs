@@ -120,7 +120,7 @@ pub(crate) struct Stream {
     /// a new last id or its key. `None` if the time in `last_id` already gives that time, as it mostly
     /// does.
     pub(crate) touched_ms: TrackedNumber,
-    /// The scheduled entries; `None` until the first is scheduled.
+    /// The scheduled entries and the outcomes of jobs; `None` until there is one.
     pub(crate) timetable: Option<Box<Timetable>>,
     pub(crate) unsaved: Unsaved,
     pub(crate) counted: Counted,
@@ -264,6 +264,14 @@ impl Stream {
         id: EntryId,
     ) -> Result<Option<u64>, Fault> {
         self.find(blocks, id, |entry| entry.resp_bytes())
+    }
+
+    pub(crate) fn contains(&self, blocks: &dyn Blocks, id: EntryId) -> Result<bool, Fault> {
+        match self.locate(blocks, id)? {
+            None => Ok(false),
+            Some(span) if span.is_edge(id) => Ok(true),
+            Some(span) => Ok(self.find_in(blocks, &span, id, |_| ())?.is_some()),
+        }
     }
 
     /// Whether an id that was ever in the stream still exists. Reads the block only if the index
@@ -416,6 +424,7 @@ impl Stream {
         // This takes the group out of everything that the stream derives from it.
         self.group_mut(name);
         let Some(group) = self.groups.remove(name) else { return false };
+        self.keep_outcomes(group.meta.outcomes, None);
         if group.stored {
             let prefix = part_key::group_prefix(self.number, group.number);
             self.unsaved.dropped_prefixes.push(prefix);

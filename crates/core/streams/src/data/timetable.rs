@@ -6,8 +6,13 @@
 //! names     name     -> position
 //! ```
 //! A name that the shard makes spells out its entry's position, so it needs no place in `names`.
+//!
+//! The [`outcomes`] of jobs, which expire at their times, are in further maps of the same kind. They share the
+//! timetable's parts, and so its way into checkpoints, caches and backups.
 
 pub(crate) mod map;
+pub(crate) mod outcome;
+pub(crate) mod outcomes;
 pub(crate) mod page;
 pub(crate) mod parts;
 pub(crate) mod record;
@@ -26,11 +31,12 @@ use crate::data::heap::HeapBytes;
 
 use super::blocks::block::Blocks;
 use map::{PagedMap, Summary};
+use outcomes::Outcomes;
 use page::{Item, Kind};
 use parts::{Parts, damaged};
 use record::{Fields, Guard, Record, key_of, position_in_name, position_of};
 
-/// The scheduled entries of one stream.
+/// The scheduled entries of one stream, and the outcomes of its jobs.
 #[derive(Clone, Debug)]
 pub(crate) struct Timetable {
     pub(crate) parts: Parts,
@@ -38,6 +44,7 @@ pub(crate) struct Timetable {
     pub(crate) names: PagedMap,
     /// An upper bound of the `seq` in the position of every entry that was ever scheduled.
     pub(crate) sequence_max: u64,
+    pub(crate) outcomes: Outcomes,
 }
 
 /// Consecutive scheduled entries.
@@ -55,18 +62,20 @@ impl Timetable {
             entries: PagedMap::new(Kind::Entries),
             names: PagedMap::new(Kind::Names),
             sequence_max: 0,
+            outcomes: Outcomes::default(),
         }
     }
 
-    /// The number of pages in both maps.
+    /// The number of pages in all maps.
     pub(crate) fn pages_count(&self) -> usize {
-        self.entries.summaries.len() + self.names.summaries.len()
+        self.entries.summaries.len() + self.names.summaries.len() + self.outcomes.pages_count()
     }
 
-    /// Removes all entries. Reads none of them.
+    /// Removes all entries and outcomes of a timetable that is being restored. Reads none of them.
     pub(crate) fn clear(&mut self) {
         self.entries = PagedMap::new(Kind::Entries);
         self.names = PagedMap::new(Kind::Names);
+        self.outcomes = Outcomes::default();
         self.parts.remove_all();
     }
 

@@ -344,6 +344,10 @@ impl Encoded for Action {
             Action::Release { .. } => to.put_u8(3),
             Action::Extend => to.put_u8(4),
             Action::DeadLetter { reason } => to.put_tagged(5, &[reason]),
+            Action::Complete(result) => {
+                to.put_u8(8);
+                result.put(to);
+            }
         }
     }
 
@@ -357,6 +361,7 @@ impl Encoded for Action {
             5 => Action::DeadLetter { reason: from.bytes()? },
             6 => Action::Retry { reason: from.bytes()?, delay_ms: from.option(Decoder::number)? },
             7 => Action::Release { reason: from.bytes()?, delay_ms: from.number()? },
+            8 => Action::Complete(Encoded::read(from)?),
             _ => return Err(from.damaged("unknown settlement")),
         };
         if matches!(form, 6 | 7) && !action.is_extended() {

@@ -64,6 +64,7 @@ tagged! {
     in Stream(StreamCommand) {
         DeleteIdle => DeleteIdle { key },
         ExpireIds => ExpireIds { key },
+        ExpireOutcomes => ExpireOutcomes { key },
         Retain => Retain { key, retention, from },
         SetId => SetId { key, last_id, entries_added, max_deleted_id },
         Trim => Trim { key, trim },
@@ -86,6 +87,8 @@ tagged! {
     in Settlement(SettlementCommand) {
         Ack => Ack { key, group, ids },
         AckDelete => AckDelete { key, group, ids, references },
+        Cancel => Cancel { key, group, id, reason },
+        Complete => Complete { key, group, id, result },
         Extend => Extend { key, group, consumer, ids },
         Redrive => Redrive { key, ids, add_missing },
         RedriveRange => RedriveRange(range),

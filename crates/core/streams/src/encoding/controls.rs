@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use crate::api::controls::{BlockingKey, Holds, KeyBacklog, Pause};
 use crate::api::error::Fault;
+use crate::api::priority::Level;
 use crate::api::quotas::QuotaUsage;
 
 use super::encoded::{Encoded, numbered, records};
@@ -35,11 +36,14 @@ fn has_fields_of_14(holds: &Holds) -> bool {
 }
 
 pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
-    let has_more = needs_later_tag(holds) || has_fields_of_14(holds);
-    to.put_tag(match (has_fields_of_14(holds), has_more) {
-        (true, _) => ReplyTag::HoldsWithLargest,
-        (false, true) => ReplyTag::HoldsWithQuotas,
-        (false, false) => ReplyTag::Holds,
+    let has_levels = !holds.blocked_by_level.is_empty();
+    let has_largest = has_fields_of_14(holds) || has_levels;
+    let has_more = needs_later_tag(holds) || has_largest;
+    to.put_tag(match (has_levels, has_largest, has_more) {
+        (true, ..) => ReplyTag::HoldsWithLevels,
+        (false, true, _) => ReplyTag::HoldsWithLargest,
+        (false, false, true) => ReplyTag::HoldsWithQuotas,
+        (false, false, false) => ReplyTag::Holds,
     });
     holds.pause.put(to);
     holds.blocked_count.put(to);
@@ -48,9 +52,12 @@ pub(super) fn put_holds(to: &mut impl Put, holds: &Holds) {
         holds.quotas.put(to);
         holds.reasons_count.put(to);
     }
-    if has_fields_of_14(holds) {
+    if has_largest {
         holds.largest.put(to);
         holds.is_pending_full.put(to);
+    }
+    if has_levels {
+        holds.blocked_by_level.put(to);
     }
 }
 
@@ -68,10 +75,23 @@ fn read_up_to_reasons(from: &mut Decoder) -> Result<Holds, Fault> {
     Ok(Holds { quotas: Encoded::read(from)?, reasons_count: from.number()?, ..holds })
 }
 
-pub(super) fn read_holds_with_largest(from: &mut Decoder) -> Result<Holds, Fault> {
+fn read_up_to_levels(from: &mut Decoder) -> Result<Holds, Fault> {
     let holds = read_up_to_reasons(from)?;
-    let holds =
-        Holds { largest: Encoded::read(from)?, is_pending_full: Encoded::read(from)?, ..holds };
+    Ok(Holds { largest: Encoded::read(from)?, is_pending_full: Encoded::read(from)?, ..holds })
+}
+
+pub(super) fn read_holds_with_levels(from: &mut Decoder) -> Result<Holds, Fault> {
+    let holds = read_up_to_levels(from)?;
+    let holds = Holds { blocked_by_level: Encoded::read(from)?, ..holds };
+    if holds.blocked_by_level.len() == Level::ALL.len() {
+        Ok(holds)
+    } else {
+        Err(from.damaged("number of levels"))
+    }
+}
+
+pub(super) fn read_holds_with_largest(from: &mut Decoder) -> Result<Holds, Fault> {
+    let holds = read_up_to_levels(from)?;
     if has_fields_of_14(&holds) {
         Ok(holds)
     } else {

@@ -51,6 +51,7 @@ tagged! {
         Exists { keys },
         GroupPage { key, from, count },
         Groups { key },
+        Jobs { key, group, ids },
         KeyAt { position },
         Keys { pattern },
         KeysAhead { position },
@@ -72,6 +73,7 @@ tagged! {
         StreamPage { prefix, from, count },
         String { key, attribute },
         Strings { keys },
+        Tokens { key, group, tokens },
         Type { key },
     }
     put(to) {

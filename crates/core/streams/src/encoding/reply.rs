@@ -14,7 +14,8 @@ use crate::api::reply::{
 };
 
 use super::controls::{
-    put_holds, read_holds, read_holds_with_largest, read_holds_with_quotas, read_reasons,
+    put_holds, read_holds, read_holds_with_largest, read_holds_with_levels, read_holds_with_quotas,
+    read_reasons,
 };
 use super::descriptions::{
     put_group, put_group_full, put_group_page, put_page, put_pending, put_summary, read_group,
@@ -97,6 +98,7 @@ tagged! {
         Deliveries(streams),
         Entries(entries),
         Ids(ids),
+        Jobs(jobs),
         Keys(keys),
         KeysAhead(page),
         Listing(listing),
@@ -177,6 +179,7 @@ tagged! {
         Tag::Holds => Self::Holds(read_holds(from)?),
         Tag::HoldsWithQuotas => Self::Holds(read_holds_with_quotas(from)?),
         Tag::HoldsWithLargest => Self::Holds(read_holds_with_largest(from)?),
+        Tag::HoldsWithLevels => Self::Holds(read_holds_with_levels(from)?),
         Tag::Pending => Self::Pending(read_pending(from, false)?),
         Tag::PendingReleased => Self::Pending(read_pending(from, true)?),
         Tag::Publishing => {

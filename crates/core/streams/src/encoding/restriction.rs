@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! node | count | closed key ... | admits groups u8 | flags u8 | count | (key | pending | blocked) ...
-//! flags   1: admits consumers; 2, from format 16: refuses surplus ids
+//! flags   1: admits consumers; 2, from format 16: refuses surplus ids; 4, from format 17: refuses more outcomes
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +15,17 @@ use super::primitives::{Decoder, Put};
 use crate::api::error::Fault;
 use crate::api::restriction::{Intake, Restriction};
 
-/// The values of `admits_consumers` and `admits_surplus_ids`, in the order of their flags.
-const FLAGS: [(bool, bool); 4] = [(false, true), (true, true), (false, false), (true, false)];
+/// The values of `admits_consumers`, `admits_surplus_ids` and `admits_outcomes`, in the order of their flags.
+const FLAGS: [(bool, bool, bool); 8] = [
+    (false, true, true),
+    (true, true, true),
+    (false, false, true),
+    (true, false, true),
+    (false, true, false),
+    (true, true, false),
+    (false, false, false),
+    (true, false, false),
+];
 
 records! {
     Intake { pending, blocked }
@@ -27,7 +36,10 @@ impl Encoded for Restriction {
         self.node.put(to);
         self.closed_keys.put(to);
         self.admits_groups.put(to);
-        to.put_choice(&FLAGS, &(self.admits_consumers, self.admits_surplus_ids));
+        to.put_choice(
+            &FLAGS,
+            &(self.admits_consumers, self.admits_surplus_ids, self.admits_outcomes),
+        );
         self.intakes.put(to);
     }
 
@@ -35,9 +47,17 @@ impl Encoded for Restriction {
         let node = Encoded::read(from)?;
         let closed_keys = Encoded::read(from)?;
         let admits_groups = Encoded::read(from)?;
-        let (admits_consumers, admits_surplus_ids) = from.choice(&FLAGS)?;
+        let (admits_consumers, admits_surplus_ids, admits_outcomes) = from.choice(&FLAGS)?;
         let intakes = Encoded::read(from)?;
-        Ok(Self { node, closed_keys, admits_groups, admits_consumers, admits_surplus_ids, intakes })
+        Ok(Self {
+            node,
+            closed_keys,
+            admits_groups,
+            admits_consumers,
+            admits_surplus_ids,
+            admits_outcomes,
+            intakes,
+        })
     }
 }
 

@@ -118,6 +118,9 @@ tags! {
         ScriptSixthEdition = 230,
         AddMulti = 231,
         ReadGroupContinued = 240,
+        Complete = 241,
+        Cancel = 242,
+        ExpireOutcomes = 243,
     }
 }
 
@@ -167,6 +170,8 @@ tags! {
         CombinedSets = 220,
         RangeUnlessTrimmed = 221,
         WouldDeliverContinued = 240,
+        Jobs = 241,
+        Tokens = 242,
     }
 }
 
@@ -269,6 +274,8 @@ tags! {
         Reasons = 205,
         ScheduledWithSkips = 210,
         HoldsWithLargest = 211,
+        Jobs = 240,
+        HoldsWithLevels = 241,
     }
 }
 
@@ -327,6 +334,8 @@ tags! {
         OutOfTurn = 232,
         LastIdDiffersIn = 233,
         PartlyRepeated = 234,
+        PriorityBesideOrder = 240,
+        TooManyCancelled = 241,
     }
 }
 

@@ -49,6 +49,8 @@ pub struct Headroom {
     pub memory: NodeMemory,
     /// What one log entry should add at most. The account shows it only once the entry is applied.
     pub log_entry_bytes: u64,
+    /// Whether any voter has too little disk space for appends.
+    pub is_disk_full: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +107,7 @@ impl<'a> Judge<'a> {
             _ => 0,
         };
         for step in command.with_steps() {
+            self.outcomes(step);
             match step {
                 Command::Script(script) => self.script(script),
                 Command::AddEach(appends) => {
@@ -124,6 +127,29 @@ impl<'a> Judge<'a> {
                 _ => self.step(step),
             }
         }
+    }
+
+    /// Keeps the outcomes of jobs from growing while memory or disk is full.
+    fn outcomes(&mut self, step: &Command) {
+        let may_end_jobs = matches!(
+            step,
+            Command::Settlement(_)
+                | Command::Delivery(_)
+                | Command::Script(_)
+                | Command::Group(GroupCommand::Due { .. })
+        );
+        let may_keep_outcomes = |key: &Bytes| match self.state.loaded(key) {
+            Some(stream) => {
+                stream.groups.len() > SCRIPT_GROUPS_MAX
+                    || stream.groups.values().any(|it| it.meta.outcomes.is_some())
+            }
+            None => self.state.stub(key).is_some(),
+        };
+        let must_not_grow = may_end_jobs
+            && (self.headroom.is_disk_full || !self.is_below(Short))
+            && self.state.rules.has(Behaviour::OutcomeRestrictions)
+            && step.keys().any(may_keep_outcomes);
+        self.restriction.admits_outcomes &= !must_not_grow;
     }
 
     fn step(&mut self, step: &Command) {
@@ -175,7 +201,7 @@ impl<'a> Judge<'a> {
             // A redrive adds to other keys than its own.
             Adds::Redriven => Some(Short),
             Adds::Policy(_) => Some(self.ceiling_for_workers(key)),
-            Adds::Retention(_) => Some(Overdrawn),
+            Adds::Retention(_) | Adds::Cancelled(_) => Some(Overdrawn),
             Adds::DueEntries => {
                 (self.large_kind(key) == Some(MemoryKind::Schedules)).then_some(Full)
             }

@@ -11,7 +11,6 @@ use crate::api::command::costs::Reads;
 use crate::api::command::{
     AutoClaim, Command, DeliveryCommand, Keep, ReadFrom, ReadGroup, References, Stamp, Step, Trim,
 };
-use crate::api::delivery::Action;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::{
@@ -156,7 +155,7 @@ impl FetchForecast<'_> {
             (Reads::Released(_) | Reads::Settled(_), _) if !is_damaged => {}
             (Reads::Released(ids), Some(stream)) => self.add_entries(stream, ids.iter().copied()),
             (Reads::Settled(settlements), Some(stream)) => {
-                let unacknowledged = settlements.iter().filter(|(_, it)| *it != Action::Ack);
+                let unacknowledged = settlements.iter().filter(|(_, it)| it.result().is_none());
                 self.add_entries(stream, unacknowledged.map(|(token, _)| token.id));
             }
             (Reads::Position(group), Some(stream)) => self.add_entries(

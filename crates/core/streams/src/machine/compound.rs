@@ -173,7 +173,9 @@ impl<'a> Compound<'a> {
         self.is_worker |= matches!(
             command,
             Command::Settlement(
-                SettlementCommand::Ack { .. } | SettlementCommand::AckDelete { .. }
+                SettlementCommand::Ack { .. }
+                    | SettlementCommand::AckDelete { .. }
+                    | SettlementCommand::Complete { .. }
             ) | Command::Delivery(
                 DeliveryCommand::Read(_)
                     | DeliveryCommand::Claim(_)

@@ -17,6 +17,8 @@ use crate::data::groups::group::Group;
 use crate::data::reading::range::RangeRead;
 use crate::data::reading::walk::Walk;
 use crate::data::stream::Stream;
+use crate::data::timetable::Timetable;
+use crate::data::timetable::parts::PartRef;
 use crate::queries::holds;
 use crate::queries::info::NODES_BLOCKS_PAGED_MAX;
 use crate::shard::checkpoint::write::Released;
@@ -118,6 +120,7 @@ impl<'a> FetchForecast<'a> {
                 self.add_unknown_lags(stream, stream.groups_from(from, count));
             }
             QueryReads::Scheduled { after, count } => self.add_scheduled(stream, after, count),
+            QueryReads::Jobs { group, ids } => self.add_jobs(stream, group, ids),
             QueryReads::Holds { group, keys_max } => {
                 let group = stream.groups.get(group).into_iter();
                 for id in group.flat_map(|group| holds::read_ids(group, keys_max)) {
@@ -204,8 +207,27 @@ impl<'a> FetchForecast<'a> {
     fn add_scheduled(&mut self, stream: &Stream, after: Option<EntryId>, count: u64) {
         let Some(timetable) = &stream.timetable else { return };
         for part in listed_parts(timetable, self.blocks, after, count) {
-            if timetable.parts.resident(part).is_none() {
-                self.add(Need::Timetable(timetable.parts.key(part)), part.bytes as u64);
+            self.add_timetable_part(timetable, part);
+        }
+    }
+
+    fn add_timetable_part(&mut self, timetable: &Timetable, part: PartRef) {
+        if timetable.parts.resident(part).is_none() {
+            self.add(Need::Timetable(timetable.parts.key(part)), part.bytes as u64);
+        }
+    }
+
+    /// Adds the blocks of the jobs that lie ahead of the group, and the pages with the outcomes of the others.
+    fn add_jobs(&mut self, stream: &Stream, name: &[u8], ids: &[EntryId]) {
+        let Some(group) = stream.groups.get(name) else { return };
+        for &id in ids {
+            if id > group.meta.last_id {
+                self.add_range(stream, RangeRead::range(id, id, false, 1));
+            } else if let Some((timetable, list)) =
+                stream.timetable.as_ref().zip(group.meta.outcomes)
+                && let Some(page) = timetable.outcomes.page_of(list, id)
+            {
+                self.add_timetable_part(timetable, page);
             }
         }
     }

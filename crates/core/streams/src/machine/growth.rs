@@ -1,6 +1,7 @@
 //! Estimates the memory that a command would add, before it enters the log. Only the leader does this, so
 //! the figures may change without a new format.
 
+use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::Command;
@@ -44,6 +45,7 @@ impl State {
                     self.loaded_key(key).is_some_and(|it| !is_evictable(it, self.rules));
                 if stays_anyway { 0 } else { GROUP_BYTES }
             }
+            Adds::Cancelled(_) => size_of::<EntryId>() as u64,
             Adds::Piece(piece) => self.restored_bytes(piece),
         }
     }
@@ -74,11 +76,14 @@ fn decoded_bytes(name: &[u8], value: &[u8]) -> u64 {
     match part_named(name) {
         Some(
             PartKey::PendingChunk(..)
+            | PartKey::CancelledRunChunk(..)
             | PartKey::ConsumerChunk(..)
             | PartKey::Elements(..)
             | PartKey::ProducerChunk(..),
         ) => count * ITEM_BYTES * 3 / 4,
-        Some(PartKey::FingerprintChunk(..) | PartKey::KeyChunk(..)) => count * ITEM_BYTES / 4,
+        Some(
+            PartKey::FingerprintChunk(..) | PartKey::KeyChunk(..) | PartKey::CancelledChunk(..),
+        ) => count * ITEM_BYTES / 4,
         Some(PartKey::Group(..)) => KEY_BYTES,
         _ => 0,
     }

@@ -39,6 +39,9 @@ impl State {
             }
             for (name, group) in stream.groups.iter() {
                 add(name, ObstacleKind::LacksField, lacking_field(stream, group));
+                for (kind, id) in group.warnings.iter().flat_map(|it| it.recent(view.now_ms())) {
+                    add(name, kind, Some(id));
+                }
             }
         }
         all

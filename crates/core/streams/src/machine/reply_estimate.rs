@@ -126,6 +126,7 @@ impl State {
             | QueryReads::Groups { .. }
             | QueryReads::Pending { .. }
             | QueryReads::Holds { .. }
+            | QueryReads::Jobs { .. }
             | QueryReads::Scheduled { .. }
             | QueryReads::Sets(_)
             | QueryReads::KeyNames => ReplySize::Unknown,

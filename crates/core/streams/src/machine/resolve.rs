@@ -43,6 +43,7 @@ pub(super) fn resolve(
         Reply::KeysAhead(page) => Reply::KeysAhead(page),
         Reply::Crons(crons) => Reply::Crons(crons),
         Reply::Reasons(list) => Reply::Reasons(list),
+        Reply::Jobs(jobs) => Reply::Jobs(jobs),
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),
         Reply::Script(items) => Reply::Script(items),

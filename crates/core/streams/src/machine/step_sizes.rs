@@ -89,6 +89,7 @@ impl State {
             | Adds::Delivered(_)
             | Adds::Policy(_)
             | Adds::Retention(_)
+            | Adds::Cancelled(_)
             | Adds::Piece(_) => Charges::default(),
         }
     }
@@ -171,6 +172,7 @@ impl State {
             | QueryReads::RestOfRange(_)
             | QueryReads::Groups { .. }
             | QueryReads::Holds { .. }
+            | QueryReads::Jobs { .. }
             | QueryReads::Scheduled { .. } => ITEM,
         })
     }

@@ -135,6 +135,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::Holds(_)
         | Reply::Crons(_)
         | Reply::Reasons(_)
+        | Reply::Jobs(_)
         | Reply::KeysAhead(_)
         | Reply::Script(_)
         | Reply::Publishing { .. }

@@ -1,5 +1,5 @@
 //! What falls due without a command of a client: entries that groups with a policy give up or have
-//! lost, and what retention removes. The shard's leader searches for it and proposes it, so that
+//! lost, what retention removes, and expired outcomes. The shard's leader searches for it and proposes it, so that
 //! every replica does it at the same place in the log.
 
 use std::collections::BTreeMap;
@@ -129,6 +129,7 @@ impl State {
         };
         for stream in position.due.begin(self) {
             fault = fault.or(search.find_retained(stream).err());
+            search.find_expired_outcomes(stream);
             let may_go_on = position.due.visit(stream, |name, group| {
                 fault = fault.take().or(search.find_given_up(stream, name, group).err());
                 !search.is_full()
@@ -201,6 +202,16 @@ impl Search<'_> {
         Ok(())
     }
 
+    fn find_expired_outcomes(&mut self, stream: &Stream) {
+        let is_due = stream.outcomes_due_ms().is_some_and(|due_ms| due_ms <= self.view.now_ms());
+        if is_due && self.view.ahead_ms().is_none() {
+            let count = stream.timetable.as_ref().map_or(0, |it| it.outcomes.count());
+            self.work += 1 + (count as usize).min(UPKEEP_ENTRIES_MAX);
+            self.commands
+                .push(Command::Stream(StreamCommand::ExpireOutcomes { key: stream.key.clone() }));
+        }
+    }
+
     /// The id below which rules V10 remove entries for their age, if one is overdue.
     fn age_cut(&self, stream: &Stream, limits: Retention) -> Result<Option<EntryId>, Fault> {
         let now_ms = self.view.now_ms();
@@ -218,12 +229,14 @@ impl Search<'_> {
     }
 
     /// Proposes upkeep for a group if it has entries to give up, entries of deleted consumers, unknown ordering
-    /// keys, or a pause that is over.
+    /// keys, a cancelled job that has timed out, or a pause that is over.
     fn find_given_up(&mut self, stream: &Stream, name: &Bytes, group: &Group) -> Result<(), Fault> {
         let ids = self.given_up_in(stream, group)?;
         if group.has_unknown_keys() {
             self.work += UPKEEP_ENTRIES_MAX;
-        } else if !group.meta.leaving.is_empty() {
+        } else if !group.meta.leaving.is_empty()
+            || group.timed_out_runs(self.view.rules(), self.view.now_ms()).next().is_some()
+        {
             self.work += GIVEN_UP_MAX;
         } else if ids.is_empty() && !group.is_pause_over(self.view.now_ms()) {
             return Ok(());

@@ -17,6 +17,7 @@ use crate::shard::listed::Listed;
 use crate::shard::view::View;
 
 use super::found::Found;
+use super::jobs;
 use super::range::{self, Range};
 use super::{ahead, collection, holds, info, keys, pages, pending, scheduled, string};
 
@@ -80,6 +81,8 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         Query::Reasons { key, group, start, end } => {
             pending::reasons(view, key, group, *start, *end)?
         }
+        Query::Jobs { key, group, ids } => jobs::states(view, blocks, key, group, ids)?,
+        Query::Tokens { key, group, tokens } => jobs::tokens(view, key, group, tokens)?,
         Query::Blocker { key, group, id } => pending::blocker(view, key, group, *id)?,
         Query::Holds { key, group, keys_max, lists_largest } => {
             holds::of_group(view, blocks, key, group, *keys_max, *lists_largest)?

@@ -181,8 +181,10 @@ pub(super) fn group_info(
     name: &Bytes,
     group: &Group,
 ) -> GroupInfo {
-    let with_blocked = |ahead: u64| ahead.saturating_add(group.blocked_count());
-    let lag = stream.lag(group).map(with_blocked);
+    let undelivered = |ahead: u64| {
+        ahead.saturating_sub(group.cancelled_ahead_count()).saturating_add(group.blocked_count())
+    };
+    let lag = stream.lag(group).map(undelivered);
     GroupInfo {
         name: name.clone(),
         consumers_count: group.names.len() as u64,
@@ -190,7 +192,7 @@ pub(super) fn group_info(
         last_delivered_id: group.meta.last_id,
         entries_read: group.meta.entries_read,
         lag,
-        unread: if lag.is_none() { unread.of(group).map(with_blocked) } else { None },
+        unread: if lag.is_none() { unread.of(group).map(undelivered) } else { None },
         nacked_count: Some(group.released_count()),
     }
 }

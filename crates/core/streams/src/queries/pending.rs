@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::api::controls::Pause;
 use crate::api::error::Refusal;
-use crate::api::limits::{PAGE_NAMES_BYTES, READ_ENTRIES_MAX};
+use crate::api::limits::{ORDER_SCAN_MAX, PAGE_NAMES_BYTES, READ_ENTRIES_MAX};
 use crate::api::policy::Due;
 use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, Reply};
 use crate::commands::context::Outcome;
@@ -117,9 +117,12 @@ pub(super) fn oldest(view: View<'_>, blocks: &dyn Blocks, key: &Bytes, name: &By
     // A group that was moved back has undelivered entries before its pending ones.
     let end = unfinished.unwrap_or(EntryId::MAX);
     let undelivered = match view.stream(key)?.zip(group.meta.last_id.next()) {
-        Some((stream, start)) => RangeRead::range(start, end, false, 1)
-            .ids(stream, blocks, &mut ReadBudget::unbounded())?
-            .pop(),
+        Some((stream, start)) => {
+            let count = group.cancelled_ahead_count().min(ORDER_SCAN_MAX) + 1;
+            let range = RangeRead::range(start, end, false, count);
+            let ids = range.ids(stream, blocks, &mut ReadBudget::unbounded())?;
+            ids.into_iter().find(|id| !group.is_cancelled(*id))
+        }
         None => None,
     };
     Ok(Reply::Ids(Vec::from_iter(undelivered.or(unfinished))))
@@ -185,7 +188,7 @@ fn after_pause(due: Due, pause: Pause) -> Option<Due> {
     }
 }
 
-fn find<'a>(view: View<'a>, key: &Bytes, name: &Bytes) -> Result<&'a Group, Refusal> {
+pub(super) fn find<'a>(view: View<'a>, key: &Bytes, name: &Bytes) -> Result<&'a Group, Refusal> {
     let stream = view.stream(key)?;
     stream.and_then(|stream| stream.groups.get(name)).ok_or_else(|| Refusal::no_group(key, name))
 }

@@ -114,7 +114,10 @@ pub(crate) fn is_evictable(key: &Key, rules: Rules) -> bool {
     // A stub would have to keep the texts of these ids, for the state's hash.
     let ids_with_texts = stream.idempotence.texts().map_or(0, |ids| ids.additions.len());
     let in_groups = stream.groups.values().map(|group| {
-        group.pending.len() + group.consumers.len() + group.delivery_times_count() as usize
+        group.pending.len()
+            + group.consumers.len()
+            + group.cancelled_count()
+            + group.delivery_times_count() as usize
     });
     let items = ids_with_texts + in_groups.sum::<usize>();
     let timetable_pages = stream.timetable.as_ref().map_or(0, |it| it.pages_count());

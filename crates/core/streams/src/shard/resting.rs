@@ -1,5 +1,5 @@
 //! A stream with a policy or a retention is *resting* while it is evicted. The leader's search for upkeep
-//! doesn't visit it, so it may rest only while nothing but the age of its first entry can become due. The leader
+//! doesn't visit it, so it may rest only while nothing but the age of its first entry or outcome can become due. The leader
 //! loads it again at that time.
 
 use crate::api::rules::Rules;
@@ -37,9 +37,10 @@ impl Stream {
         self.needs_upkeep().then(|| {
             let removable =
                 self.head().map(|head| head.first()).filter(|first| *first < self.protected_from());
-            removable
+            let aged_ms = removable
                 .zip(self.meta.retention.age_ms)
-                .map_or(NEVER_MS, |(first, age_ms)| first.ms.saturating_add(age_ms))
+                .map(|(first, age_ms)| first.ms.saturating_add(age_ms));
+            aged_ms.into_iter().chain(self.outcomes_due_ms()).min().unwrap_or(NEVER_MS)
         })
     }
 }

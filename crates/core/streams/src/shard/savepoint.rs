@@ -18,7 +18,7 @@ const RECORD_ITEMS: u64 = 8;
 /// How many bytes of an open block take as long to copy as an item.
 const BYTES_PER_ITEM: u64 = 256;
 
-/// The least number of scheduled entries that share a summary.
+/// The least number of scheduled entries or outcomes that share a summary.
 const SCHEDULED_PER_ITEM: u64 = 8;
 
 /// How many delivery timestamps take as long to copy as one item.
@@ -60,9 +60,10 @@ impl Key {
                 + group.blocked_count()
                 + group.reasons_count()
                 + group.delivery_times_count() / TIMES_PER_ITEM
-                + (group.pending.len() + group.consumers.len()) as u64
+                + (group.pending.len() + group.consumers.len() + group.cancelled_count()) as u64
         });
-        let scheduled = stream.timetable.as_ref().map_or(0, |timetable| timetable.entries.len());
+        let scheduled =
+            stream.timetable.as_ref().map_or(0, |it| it.entries.len() + it.outcomes.count());
         RECORD_ITEMS
             + groups.sum::<u64>()
             + stream.idempotence.len() as u64

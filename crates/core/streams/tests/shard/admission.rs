@@ -2,6 +2,7 @@
 
 use base::NodeId;
 use streams::command::{AddAll, AddMulti, Command, GroupCommand, Stamp, Step, Transaction};
+use streams::controls::ObstacleKind;
 use streams::error::Refusal;
 use streams::memory::MemoryLevel::{self, Full, HalfReserve, Low, Overdrawn, Short};
 use streams::memory::NodeMemory;
@@ -45,7 +46,7 @@ fn headroom(shard: &Stored, level: MemoryLevel) -> Headroom {
         main_kind: footprint.main_kind(),
         large_key_bytes: shard.state.key_sizes().size_holding(footprint.lasting() / 2) as u64,
     };
-    Headroom { node: NodeId(2), memory, log_entry_bytes: 1 << 20 }
+    Headroom { node: NodeId(2), memory, log_entry_bytes: 1 << 20, is_disk_full: false }
 }
 
 /// Judges and applies a command, as a leader does.
@@ -270,4 +271,36 @@ fn surplus_request_ids_stop_growing_before_anything_else_is_refused() {
         );
     }
     assert!(matches!(run(&mut shard, Low, new_id), Reply::Added(_)));
+}
+
+#[test]
+fn while_memory_or_disk_is_full_jobs_end_and_their_outcomes_replace_the_oldest() {
+    let mut shard = shard("ackwait 60000 keepoutcomes 60000");
+    run(&mut shard, Low, "xack s g 1 2 3");
+    assert!(shard.state.obstacles(NOW).is_empty());
+    assert_eq!(run(&mut shard, Short, "xack s g 4"), Reply::Count(1));
+    let disk_full = Headroom { is_disk_full: true, ..headroom(&shard, Low) };
+    let long = command(&format!("xcomplete s g 5 {}", "r".repeat(500)));
+    assert_eq!(propose(&mut shard, disk_full, &long), Reply::Count(1));
+    assert_eq!(
+        crate::jobs::states(&shard, NOW, "1 2 3 4 5"),
+        "[unknown, unknown, done, done, done (dropped)]"
+    );
+    assert_eq!(shard.state.obstacles(NOW)[0].kind, ObstacleKind::OutcomesDropped);
+}
+
+#[test]
+fn while_memory_is_short_a_retry_of_a_low_level_gets_past_new_jobs_of_a_high_one() {
+    let mut shard = shard("ackwait 60000 priorityby p");
+    for line in [
+        "xadd s * p 5",
+        "xadd s * p 5",
+        "xreadgroup group g hoarder count 1 streams s >",
+        "xnack s g fail 1",
+    ] {
+        shard.apply(NOW, &command(line));
+    }
+    let entries =
+        delivered(run(&mut shard, Short, "xreadgroup group g hoarder count 5 streams s >"));
+    assert_eq!(Vec::from_iter(entries.iter().map(|it| it.id.ms)), [1]);
 }

@@ -248,7 +248,10 @@ impl Shard<'_> {
         let state = &mut self.state;
         let stamp = state.clock();
         let memory = NodeMemory { limit_bytes: 1 << 40, ..NodeMemory::default() };
-        state.judge(command, &Headroom { node: NodeId(1), memory, log_entry_bytes: 1 << 30 });
+        state.judge(
+            command,
+            &Headroom { node: NodeId(1), memory, log_entry_bytes: 1 << 30, is_disk_full: false },
+        );
         let mut context = ForecastContext {
             state,
             stamp,

@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 22] = [
+const CHECKPOINTS: [&str; 23] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -159,6 +159,7 @@ const CHECKPOINTS: [&str; 22] = [
     "checkpoint_fingerprints.txt",
     "checkpoint_snoozes.txt",
     "checkpoint_trimmed.txt",
+    "checkpoint_jobs.txt",
 ];
 
 #[test]
@@ -184,6 +185,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_fingerprints.txt", samples::rules_15::state());
     check_checkpoint("checkpoint_snoozes.txt", samples::rules_15::state_with_snoozes());
     check_checkpoint("checkpoint_trimmed.txt", samples::rules_15::state_with_trim());
+    check_checkpoint("checkpoint_jobs.txt", samples::rules_17::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {
@@ -250,6 +252,7 @@ fn a_damaged_checkpoint_is_a_fault_or_another_state_but_no_panic() {
     damaged_checkpoints("checkpoint_calls.txt");
     damaged_checkpoints("checkpoint_collections.txt");
     damaged_checkpoints("checkpoint_lists.txt");
+    damaged_checkpoints("checkpoint_jobs.txt");
 }
 
 fn damaged_checkpoints(name: &str) {

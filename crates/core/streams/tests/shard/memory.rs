@@ -21,13 +21,14 @@ use crate::stored::{Stored, rules_for};
 /// The nodes that the emptied lists of a shard keep.
 const FIXED_BYTES: usize = 4 << 10;
 
-const POLICIES: [&str; 6] = [
+const POLICIES: [&str; 7] = [
     "ackwait 5000",
     "ackwait 5000 backoff 1000 jitter 50",
     "orderby k",
     "fairby k perkey 1",
     "ackwait 900000 rate 10000 900000 maxbacklog 1000000",
     "ackwait 100 maxdeliver 2 deadletter {s}:dead",
+    "fairby k priorityby k keepoutcomes 900000",
 ];
 
 const USES: [fn(&mut Test); 7] = [

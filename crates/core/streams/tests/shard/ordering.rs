@@ -1,4 +1,4 @@
-//! Random use of a group with controls, quotas and pauses, beside a plain model. Two replicas
+//! Random use of a group with controls, quotas, pauses, priorities, outcomes and cancelled jobs, beside a plain model. Two replicas
 //! take part, of which one is saved, evicted and loaded. Both go through backups.
 
 mod model;
@@ -114,9 +114,14 @@ impl Test {
             .filter(|_| self.rules >= Rules::V13)
     }
 
+    /// One of the choices, or nothing under rules before V17.
+    fn under_rules_17<T: Clone>(&self, choices: &[Option<T>]) -> Option<T> {
+        self.under_rules_13(choices).filter(|_| self.rules >= Rules::V17)
+    }
+
     fn step(&mut self) {
         self.now_ms += 1;
-        match self.random.below(103) {
+        match self.random.below(110) {
             0..30 => self.add(),
             30..52 => self.read(),
             52..68 => self.acknowledge(),
@@ -132,17 +137,23 @@ impl Test {
             96..99 => self.replicas[1].reload(),
             99..101 => self.claim(),
             101 => self.retain(),
-            _ => self.restore(),
+            102 => self.restore(),
+            _ => self.cancel(),
         }
         self.model.end_step();
         self.compare();
+        if self.rules >= Rules::V17 {
+            self.compare_states();
+        }
     }
 
     fn add(&mut self) {
         let values: [Value; 2] = FIELDS.map(|_| self.random.below(KEYS + 1).checked_sub(1));
         let field = |(name, value): (&str, Value)| Some(format!(" {name} {}", value?));
         let fields: String = FIELDS.into_iter().zip(values).filter_map(field).collect();
-        let add = format!("xadd s {} f v{fields}", self.now_ms);
+        let levels = [("f v", 3), ("p high", 3), ("p 1", 1), ("p 4", 4), ("p 5", 5)];
+        let (priority, level) = levels[self.random.below(5) as usize];
+        let add = format!("xadd s {} {priority}{fields}", self.now_ms);
         // What a transaction acknowledges counts as gone, and stays pending if it is refused.
         let done = self.any(self.model.pending.keys()).filter(|_| self.random.below(5) == 0);
         let reply =
@@ -152,7 +163,9 @@ impl Test {
         assert_eq!(is_full(&reply), self.model.backlog_max.is_some_and(|max| backlog >= max));
         if !is_full(&reply) {
             self.model.entries.insert(self.now_ms, values);
+            self.model.levels.insert(self.now_ms, level);
             self.model.pending.retain(|id, _| Some(*id) != done);
+            done.into_iter().for_each(|id| self.model.end(id, "done", self.now_ms));
         }
     }
 
@@ -215,6 +228,11 @@ impl Test {
         };
         assert_eq!(delivered, self.model.read(self.allowed(count), no_ack, &delivered));
         self.model.delivered_ms.extend(delivered.iter().map(|_| self.now_ms));
+        for &id in &delivered {
+            if !self.model.pending.contains_key(&id) {
+                self.model.end(id, "done", self.now_ms);
+            }
+        }
         if delivered.is_empty() {
             assert_eq!(self.ask(&would), Reply::Count(0), "a reader would spin")
         } else {
@@ -222,10 +240,31 @@ impl Test {
         }
     }
 
+    fn cancel(&mut self) {
+        // Jobs at the front of the queue are the ones that hold others back.
+        let ids = if self.random.below(2) == 0 {
+            self.any(self.model.pending.keys())
+        } else {
+            self.any(self.model.levels.keys())
+        };
+        let Some(id) = self.under_rules_17(&[ids]) else { return };
+        self.upkeep();
+        let Reply::Jobs(found) = self.run(&format!("xcancel s g {id}")) else { panic!() };
+        assert_eq!(found.states[0].name(), self.model.cancel(id, self.now_ms));
+    }
+
     fn acknowledge(&mut self) {
+        if let Some(id) =
+            self.any(self.model.cancelled_runs.keys()).filter(|_| self.random.below(3) == 0)
+        {
+            assert_eq!(self.run(&format!("xack s g {id}")), Reply::Count(0));
+            self.model.cancelled_runs.remove(&id);
+            return;
+        }
         let Some(id) = self.any(self.model.pending.keys()) else { return };
         assert_eq!(self.run(&format!("xack s g {id}")), Reply::Count(1));
         self.model.pending.remove(&id);
+        self.model.end(id, "done", self.now_ms);
     }
 
     fn give_back(&mut self) {
@@ -234,6 +273,7 @@ impl Test {
         if may_reject && self.random.below(2) == 0 {
             self.run(&format!("xnack s g fatal {id}"));
             self.model.reject(id);
+            self.model.end(id, "dead", self.now_ms);
             self.dead.push((self.now_ms, id));
         } else {
             let reason = self.under_rules_13(&[None, Some(format!("at-{}", self.now_ms))]);
@@ -300,6 +340,9 @@ impl Test {
         let rate = self.under_rules_13(&[None, Some(3)]);
         let backlog_max = self.under_rules_13(&[None, Some(12), Some(40)]);
         let name = field.map(|at| FIELDS[at]);
+        let has_order = field.is_some() && per_key.is_none();
+        let priority_by = self.under_rules_17(&[None, Some("p"), Some("p")]).filter(|_| !has_order);
+        let keep_ms = self.under_rules_17(&[None, Some(40), Some(1000), Some(1000)]);
         let options = [
             option("orderby", name.filter(|_| per_key.is_none())),
             option("maxpending", pending_max),
@@ -307,9 +350,12 @@ impl Test {
             option("perkey", per_key),
             option("rate", rate.map(|count| format!("{count} {WINDOW_MS}"))),
             option("maxbacklog", backlog_max),
+            option("priorityby", priority_by),
+            option("keepoutcomes", keep_ms),
         ];
         self.run(&format!("xgroup setpolicy s g {POLICY} {}", options.join(" ")));
-        self.model.set_field(field, per_key);
+        self.model.set_fields(field, per_key, priority_by.is_some());
+        self.model.keep_outcomes(keep_ms);
         if std::mem::replace(&mut self.model.rate, rate).is_none() {
             self.model.delivered_ms.clear();
         }
@@ -352,6 +398,16 @@ impl Test {
         assert!(holds.blocking.is_sorted_by(|one, next| one.blocked_count >= next.blocked_count));
         let found = holds.blocking.iter().map(|key| (key.pending.ms, key.blocked_count));
         assert_eq!(self.model.blocking(), found.collect());
+        assert_eq!(self.model.blocked_by_level(), holds.blocked_by_level);
+    }
+
+    fn compare_states(&self) {
+        let ids = Vec::from_iter(self.model.levels.keys().map(|ms| EntryId::new(*ms, 0)));
+        let query = Query::Jobs { key: "s".into(), group: "g".into(), ids };
+        let Reply::Jobs(found) = self.replicas[0].answer(self.stamp(), &query) else { panic!() };
+        for (id, state) in self.model.levels.keys().zip(found.states) {
+            assert_eq!(state.name(), self.model.state(*id, self.now_ms), "job {id}");
+        }
     }
 
     fn compare(&self) {
@@ -376,8 +432,7 @@ impl Test {
         let group = &page.items[0];
         assert_eq!(group.info.last_delivered_id.ms, self.model.position);
         assert_eq!(group.lost_count, self.model.lost_count() as u64);
-        let ahead = self.model.entries.range(self.model.position + 1..).count() as u64;
-        assert_eq!(group.info.lag.or(group.info.unread), Some(ahead + holds.blocked_count));
+        assert_eq!(group.info.lag.or(group.info.unread), Some(self.model.lag() as u64));
     }
 }
 

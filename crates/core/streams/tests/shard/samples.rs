@@ -17,7 +17,7 @@ mod rules_13;
 pub(crate) mod rules_14;
 pub(crate) mod rules_15;
 mod rules_16;
-mod rules_17;
+pub(crate) mod rules_17;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
@@ -508,6 +508,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(lists::replies());
     replies.extend(rules_15::replies());
     replies.extend(rules_16::replies());
+    replies.extend(rules_17::replies());
     replies
 }
 
@@ -554,6 +555,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         rules_15::batch(),
         rules_16::batch(),
         rules_17::batch(),
+        rules_17::batch_with_rules(),
     ]
 }
 

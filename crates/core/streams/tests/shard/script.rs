@@ -4,6 +4,7 @@
 mod controls;
 mod deliveries;
 mod events;
+mod jobs;
 mod policies;
 mod scheduled;
 
@@ -147,6 +148,7 @@ impl Words {
                 start: EntryId::MIN,
                 end: EntryId::MAX,
             }),
+            "xstate" | "xtokens" => Request::Query(self.job_query(&name)),
             "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
         }
@@ -192,6 +194,7 @@ impl Words {
                 Command::Schedule(ScheduleCommand::Due { key, times: vec![self.cron_time()] })
             }
             "xaddall" => self.add_all(key),
+            "xcancel" | "xcomplete" => self.job_command(name, key),
             "xextend" => self.extend(key),
             "xretain" => self.retention(key),
             "xredrive" => {
@@ -680,6 +683,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         }
         Reply::Crons(crons) => format!("needs {}", list(crons, |it| it.expression.clone())),
         Reply::Reasons(all) => list(all, |(id, reason)| format!("{id} {}", text(reason))),
+        Reply::Jobs(found) => list(&found.states, jobs::shown),
         Reply::Holds(holds) => controls::shown_holds(holds),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),
         Reply::Type(found) => {

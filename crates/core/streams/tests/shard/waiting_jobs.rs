@@ -167,11 +167,9 @@ mod long {
         for round in 1..ORDER_BLOCKED_MAX / 1000 + 5 {
             queue.shard.apply(Stamp::default(), &appends);
             queue.read("fetch s g ann 1");
-            let named = queue.shard.state.obstacles(Stamp::default()).pop().map(|it| it.kind);
-            assert_eq!(
-                named,
-                (round * 999 >= ORDER_BLOCKED_MAX).then_some(ObstacleKind::FillsGroup)
-            );
+            let obstacles = queue.shard.state.obstacles(Stamp::default());
+            let is_named = obstacles.iter().any(|it| it.kind == ObstacleKind::FillsGroup);
+            assert_eq!(is_named, round * 999 >= ORDER_BLOCKED_MAX);
         }
     }
 }

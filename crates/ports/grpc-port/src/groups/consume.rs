@@ -1,6 +1,6 @@
 //! `Consume`: one fetch after the other while the client has credit, and its settlements beside them.
 //!
-//! The call keeps nothing but its credit and its id. Who owns an entry is in the shard's state, so a client
+//! The call keeps nothing but its credit, its id and the tokens that it watches. Who owns an entry is in the shard's state, so a client
 //! can settle it at any node. The call advances only while tonic asks for responses: a client that reads
 //! none gets at most one more fetch.
 
@@ -11,7 +11,8 @@ use futures::future::OptionFuture;
 use futures::stream::{BoxStream, FuturesOrdered};
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
-use port_common::group::settle::Settling;
+use port_common::group::settle::{Settling, parse_token, token_text};
+use port_common::group::token_watch::TokenWatch;
 use streams::delivery::Settled;
 use tonic::Status;
 use weir_proto::v1;
@@ -35,6 +36,8 @@ struct Consume {
     delivering: Delivering,
     fetching: Option<Fetching>,
     settling: FuturesOrdered<Settling>,
+    /// Only if the client has asked to hear of revoked tokens.
+    watch: Option<TokenWatch>,
     /// How the call ends once the proposed settlements are answered.
     end: Option<Result<(), Status>>,
 }
@@ -61,6 +64,11 @@ pub(super) async fn start(
     // Only `weir-client` opens a call with this credit. Its first release states no limit.
     let is_rust_client = first.credit_entries == 0 && first.credit_bytes == 1;
     let default = if is_rust_client { RUST_CLIENT_MESSAGE_BYTES } else { message_bytes_default };
+    let watch = first.watch_tokens.then(|| {
+        let mut watch = TokenWatch::new(group.clone());
+        watch.add(first.held_tokens.iter().filter_map(|token| parse_token(token)));
+        watch
+    });
     let mut call = Consume {
         group,
         client: Client::new(take(&mut first.consumer), first.message_bytes_max, default),
@@ -70,6 +78,7 @@ pub(super) async fn start(
         delivering: Delivering::On,
         fetching: None,
         settling: FuturesOrdered::new(),
+        watch,
         end: None,
     };
     call.client.recipient = call.client.recipient.in_lasting_call();
@@ -100,6 +109,10 @@ impl Consume {
                 biased;
                 () = self.group.backend.stopping.cancelled() => self.fail(CallFailure::stopping()),
                 Some(results) = self.settling.next() => return self.settled(results),
+                Some(revoked) = OptionFuture::from(self.watch.as_mut().map(TokenWatch::revoked)) => {
+                    let revoked_tokens = revoked.into_iter().map(token_text).collect();
+                    return Ok(Some(v1::ConsumeResponse { revoked_tokens, ..Default::default() }));
+                }
                 Some(fetched) = OptionFuture::from(self.fetching.as_mut()) => match fetched {
                     Ok(fetched) if fetched.deliveries.is_empty() => self.fetching = None,
                     Ok(fetched) => return Ok(Some(self.deliver(fetched))),
@@ -167,6 +180,9 @@ impl Consume {
         if !request.settlements.is_empty() {
             let settlements = messages::settlements(request.settlements)?;
             self.client.recipient.last_delivery.note_settlements(&settlements);
+            if let Some(watch) = &mut self.watch {
+                watch.note_settlements(&settlements);
+            }
             self.settling.push_back(self.group.settle(settlements));
         }
         Ok(())
@@ -182,6 +198,9 @@ impl Consume {
         let v1::FetchResponse { deliveries, ack_wait_ms, retry_rules } = fetched;
         let entries = deliveries.iter().flat_map(|delivery| &delivery.entry);
         let bytes: usize = entries.map(|entry| fields_bytes(&entry.fields)).sum();
+        if let Some(watch) = &mut self.watch {
+            watch.add(deliveries.iter().filter_map(|delivery| parse_token(&delivery.token)));
+        }
         self.fetching = None;
         self.credit_entries -= deliveries.len() as u64;
         self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);

@@ -67,11 +67,16 @@ pub(super) fn fetch(
     request: v1::FetchRequest,
     message_bytes_default: usize,
 ) -> Fetching {
-    let until = Instant::now() + Duration::from_millis(request.wait_ms.into());
-    let until = call.deadline.map_or(until, |deadline| until.min(deadline.stop_waiting_at()));
+    let until = end_of_wait(&call, request.wait_ms);
     let bytes = if request.bytes_max == 0 { u64::MAX } else { request.bytes_max };
     let client = Client::new(request.consumer, request.message_bytes_max, message_bytes_default);
     client.fetch(call, request.entries_max.into(), bytes, Some(until))
+}
+
+/// When a call stops waiting: after `wait_ms`, or shortly before its deadline.
+pub(super) fn end_of_wait(call: &GroupCall, wait_ms: u32) -> Instant {
+    let until = Instant::now() + Duration::from_millis(wait_ms.into());
+    call.deadline.map_or(until, |deadline| until.min(deadline.stop_waiting_at()))
 }
 
 /// Fails if the response is larger than the client accepts. Only a first entry can exceed that limit, and it

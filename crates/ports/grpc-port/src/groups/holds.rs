@@ -124,6 +124,7 @@ fn message(holds: Holds) -> v1::Holds {
         backlog_full: is_full,
         largest_keys: holds.largest.into_iter().flatten().map(backlog_message).collect(),
         pending_full: holds.is_pending_full,
+        blocked_by_level: holds.blocked_by_level,
         no_worker: false,
         oldest_unacknowledged_id: None,
     }

@@ -10,6 +10,7 @@ use port_common::group::settle::{self, StatedAction, StatedSettlement};
 use port_common::token;
 use streams::command::GroupStart;
 use streams::delivery::{Action, Fetched, Settled, Token};
+use streams::jobs::JobResult;
 use streams::reply::{Entry, GroupStatus};
 use weir_proto::v1;
 use weir_proto::v1::position::Position;
@@ -84,8 +85,13 @@ fn settlement(settlement: v1::Settlement) -> StatedSettlement {
         v1::Action::Extend => Some(StatedAction::Extend),
         v1::Action::DeadLetter => Some(StatedAction::DeadLetter),
     };
-    let v1::Settlement { token, delay_ms, reason, .. } = settlement;
-    StatedSettlement { token, action, delay_ms, reason }
+    let v1::Settlement { token, delay_ms, reason, result, result_dropped, .. } = settlement;
+    let result = match result {
+        _ if result_dropped => JobResult::Dropped,
+        Some(value) => JobResult::of(value),
+        None => JobResult::None,
+    };
+    StatedSettlement { token, action, delay_ms, reason, result }
 }
 
 /// Converts the results of settlements into the enum numbers of [`v1::SettleResult`].

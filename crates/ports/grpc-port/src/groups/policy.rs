@@ -3,17 +3,19 @@
 use base::Feature;
 use port_common::failure::CallFailure;
 use port_common::group::create::ACK_WAIT_MS_DEFAULT;
+use streams::limits::RESULT_BYTES_MAX;
 use streams::policy::{Policy, PolicyOption, PolicyPatch, Value};
 use weir_proto::v1;
 
 use crate::convert;
 
-/// Converts a gRPC `Policy` into a patch. The options of `controls` and of `quotas` are included only if
-/// the message has that part.
+/// Converts a gRPC `Policy` into a patch. The options of `controls`, `quotas` and `job_options` are included
+/// only if the message has that part.
 pub(super) fn stated(policy: &v1::Policy) -> Result<PolicyPatch, CallFailure> {
     let is_stated = |option: &PolicyOption| match option.row().feature {
         Feature::Controls => policy.controls.is_some(),
         Feature::Quotas => policy.quotas.is_some(),
+        Feature::Jobs => policy.job_options.is_some(),
         _ => true,
     };
     patch_of(policy, PolicyOption::ALL.iter().copied().filter(is_stated))
@@ -69,8 +71,10 @@ fn patch_of(
 fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, CallFailure> {
     let no_controls = Default::default();
     let no_quotas = Default::default();
+    let no_job_options = Default::default();
     let controls = policy.controls.as_ref().unwrap_or(&no_controls);
     let quotas = policy.quotas.as_ref().unwrap_or(&no_quotas);
+    let job_options = policy.job_options.as_ref().unwrap_or(&no_job_options);
     let name = |reason, text, bytes| {
         convert::name_with_bytes_twin(option.row().name, reason, text, bytes).map(Value::Name)
     };
@@ -95,6 +99,12 @@ fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, Cal
         PolicyOption::RateDeliveries => Value::Number(quotas.rate_deliveries),
         PolicyOption::RateWindow => Value::Number(quotas.rate_window_ms),
         PolicyOption::MaxBacklog => Value::Number(quotas.backlog_max),
+        PolicyOption::PriorityBy => name(
+            "TWO_NAMES",
+            job_options.priority_by.clone(),
+            job_options.priority_by_bytes.clone(),
+        )?,
+        PolicyOption::KeepOutcomes => Value::Number(job_options.keep_outcomes_ms),
     }))
 }
 
@@ -104,6 +114,7 @@ pub(super) fn retry_rules(policy: &Policy) -> v1::RetryRules {
         deliveries_max: small(policy.deliveries_max),
         jitter_percent: small(policy.jitter_percent),
         is_ordered: policy.order_by.is_some(),
+        result_bytes_max: small(policy.keep_outcomes_ms.and(Some(RESULT_BYTES_MAX as u64))),
     }
 }
 
@@ -132,6 +143,10 @@ pub(super) fn message(policy: Policy) -> v1::Policy {
         rate_window_ms: policy.rate_window_ms.unwrap_or(0),
         backlog_max: policy.backlog_max.unwrap_or(0),
     };
+    let (priority_by, priority_by_bytes) =
+        convert::text_or_bytes(policy.priority_by.clone().unwrap_or_default());
+    let keep_outcomes_ms = policy.keep_outcomes_ms.unwrap_or(0);
+    let job_options = v1::JobOptions { priority_by, priority_by_bytes, keep_outcomes_ms };
     v1::Policy {
         ack_wait_ms: Some(policy.ack_wait_ms.unwrap_or(0)),
         deliveries_max: small(policy.deliveries_max),
@@ -141,6 +156,7 @@ pub(super) fn message(policy: Policy) -> v1::Policy {
         // Older programs may keep an empty message as an unknown field, and write it back later.
         controls: policy.uses(Feature::Controls).then_some(controls),
         quotas: policy.uses(Feature::Quotas).then_some(quotas),
+        job_options: policy.uses(Feature::Jobs).then_some(job_options),
         backoff_ms: policy.backoff_ms,
     }
 }

@@ -152,7 +152,7 @@ async fn one_invalid_settlement_refuses_its_whole_request() {
         token: token.into(),
         action: action.into(),
         delay_ms,
-        reason: String::new(),
+        ..Default::default()
     };
     let valid = one("1-2-3", v1::Action::Ack, None);
     for (others, reason) in [

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use serde::Deserialize;
 use streams::command::{Command, SettlementCommand};
 use streams::delivery::{Action, Fetched, Settled, Token, cut_reason};
+use streams::jobs::JobResult;
 use streams::limits::POLICY_MS_MAX;
 use streams::reply::{Entry, Reply};
 
@@ -27,6 +28,9 @@ pub struct StatedSettlement {
     pub delay_ms: Option<u64>,
     #[serde(default)]
     pub reason: String,
+    /// Only gRPC has results.
+    #[serde(skip)]
+    pub result: JobResult,
 }
 
 /// An [`Action`] without its details.
@@ -42,7 +46,17 @@ pub enum StatedAction {
 
 /// The text by which a caller settles a delivery.
 pub fn token_of(fetched: &Fetched<Entry>) -> String {
-    token::text([fetched.entry.id.ms, fetched.entry.id.seq, fetched.number])
+    token_text(Token { id: fetched.entry.id, number: fetched.number })
+}
+
+pub fn token_text(Token { id, number }: Token) -> String {
+    token::text([id.ms, id.seq, number])
+}
+
+/// The inverse of [`token_text`].
+pub fn parse_token(text: &str) -> Option<Token> {
+    let [ms, seq, number] = token::numbers(text.as_bytes())?;
+    Some(Token { id: EntryId::new(ms, seq), number })
 }
 
 /// Validates settlements, and returns the token and action of each. Fails if there are too many, or if
@@ -57,7 +71,7 @@ pub fn checked(
 impl StatedSettlement {
     fn checked(self) -> Result<(Token, Action), CallFailure> {
         let invalid = |reason, message| Err(CallFailure::invalid(reason, message));
-        let Some([ms, seq, number]) = token::numbers(self.token.as_bytes()) else {
+        let Some(token) = parse_token(&self.token) else {
             return invalid("BAD_TOKEN", "`token` is not the token of a delivery");
         };
         let Some(action) = self.action else {
@@ -65,6 +79,12 @@ impl StatedSettlement {
         };
         let reason = cut_reason(self.reason.as_bytes());
         let action = match (action, self.delay_ms) {
+            (StatedAction::Ack, None) if self.result != JobResult::None => {
+                Action::Complete(self.result)
+            }
+            (_, None) if self.result != JobResult::None => {
+                return invalid("RESULT_WITHOUT_ACK", "`result` needs ACK");
+            }
             (StatedAction::Retry, delay_ms) => Action::Retry { delay_ms, reason },
             (StatedAction::Release, delay_ms) => {
                 Action::Release { delay_ms: delay_ms.unwrap_or(0), reason }
@@ -77,7 +97,7 @@ impl StatedSettlement {
             (StatedAction::DeadLetter, None) => Action::DeadLetter { reason },
         };
         at_most("`delay_ms`", self.delay_ms.unwrap_or(0), POLICY_MS_MAX)?;
-        Ok((Token { id: EntryId::new(ms, seq), number }, action))
+        Ok((token, action))
     }
 }
 

@@ -332,6 +332,10 @@ impl<S: Socket> Connection<S> {
             Handler::Script(parse) => self.propose_script(row, parse(&self.port, args)?)?,
             Handler::ReadStreams(parse) => match parse(args)? {
                 (query, None) => self.read(query, Route::Leaders),
+                (query @ Query::Jobs { .. }, Some(block)) => {
+                    let answer = PendingAnswer::job_end(shards, query, deadline_of(block));
+                    ShardRequest::read(answer, ReplyForm::NullArray)
+                }
                 (query, Some(block)) => {
                     let read = StreamRead::Plain(query);
                     let answer = PendingAnswer::block(shards, read, deadline_of(block));

@@ -195,6 +195,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::GroupPage(_)
         | Reply::PendingPage(_)
         | Reply::Holds(_)
+        | Reply::Jobs(_)
         | Reply::Crons(_)
         | Reply::Reasons(_)
         | Reply::KeysAhead(_)

@@ -36,7 +36,7 @@ pub(crate) enum Handler {
     Write(fn(Args<'_>) -> Result<Command, SyntaxError>),
     /// EVAL and its relatives: a command that depends on the scripts that this node knows.
     Script(fn(&PortState, Args<'_>) -> Result<Command, SyntaxError>),
-    /// XREAD: a query that may block.
+    /// XREAD and XGROUP STATE: a query that may block.
     ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
     /// XREADGROUP: a command that may block, and that writes a log entry only if it delivers
     /// entries.

@@ -26,6 +26,7 @@ struct Policy {
     protect: bool,
     controls: Option<Controls>,
     quotas: Option<Quotas>,
+    job_options: Option<JobOptions>,
 }
 
 #[derive(Default, Deserialize)]
@@ -44,6 +45,13 @@ struct Quotas {
     rate_deliveries: u64,
     rate_window_ms: u64,
     backlog_max: u64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct JobOptions {
+    priority_by: String,
+    keep_outcomes_ms: u64,
 }
 
 impl NewGroup {
@@ -82,6 +90,12 @@ impl Policy {
                 (PolicyOption::RateDeliveries, number(quotas.rate_deliveries)),
                 (PolicyOption::RateWindow, number(quotas.rate_window_ms)),
                 (PolicyOption::MaxBacklog, number(quotas.backlog_max)),
+            ]);
+        }
+        if let Some(options) = self.job_options {
+            stated.extend([
+                (PolicyOption::PriorityBy, name(options.priority_by)),
+                (PolicyOption::KeepOutcomes, number(options.keep_outcomes_ms)),
             ]);
         }
         port_common::policy::patch(stated)

@@ -38,6 +38,7 @@ pub(super) async fn make(visit: &Visit<'_>) -> Result<Next, CallFailure> {
         Action::DeleteConsumer => group::delete_consumer(visit)?,
         Action::Requeue => group::requeue(visit)?,
         Action::Acknowledge => group::acknowledge(visit)?,
+        Action::CancelJob => return group::cancel_job(visit).await,
         Action::CreateStream => return stream::create(visit).await,
         Action::CreateGroup => return group::create(visit).await,
         Action::Append => return entries::append(visit).await,

@@ -16,6 +16,7 @@
 //! | 8 | lists, and what format 14 adds to groups, pending entries and scheduled entries |
 //! | 9 | rules V15, fingerprints of request ids, limits of strings and collections, refusals for memory |
 //! | 10 | rules V16, refusals of request ids |
+//! | 11 | rules V17, outcomes of jobs, cancelled jobs, priorities |
 //!
 //! Versions 3 and 4 are subsets of 5. They are read, and never written.
 
@@ -26,7 +27,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 10;
+pub(crate) const NEWEST: u8 = 11;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -34,7 +35,9 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::RulesV16) {
+    if format.has(Feature::RulesV17) {
+        11
+    } else if format.has(Feature::RulesV16) {
         10
     } else if format.has(Feature::RulesV15) {
         9

@@ -239,7 +239,7 @@ impl Client {
             _ => (Action::DeadLetter, v1::Action::DeadLetter),
         };
         let delay_ms = (sent == v1::Action::Retry).then_some(RETRY_DELAY_MS);
-        (action, v1::Settlement { token, action: sent.into(), delay_ms, reason: String::new() })
+        (action, v1::Settlement { token, action: sent.into(), delay_ms, ..Default::default() })
     }
 
     /// Handles all jobs that are left when there are no faults, and checks the queue's history.

@@ -123,6 +123,7 @@ const CASES: &[(&[&str], &[&str])] = &[
 ];
 
 /// The commands that return no stored data: a status, a few numbers, or a number or an id for each argument.
+/// The state of a job has at most one result, which is too small to need a reservation.
 const WITHOUT_DATA: &str = "append copy dbsize decr decrby del delex digest exists expire expireat expiretime flushall \
     flushdb hdel hexists hincrby hincrbyfloat hlen hmset hset hsetnx hstrlen incr incrby llen lpush lpushx lrem lset \
     ltrim memory|usage mset msetex msetnx object|encoding object|freq object|idletime object|refcount persist pexpire \
@@ -130,7 +131,8 @@ const WITHOUT_DATA: &str = "append copy dbsize decr decrby del delex digest exis
     strlen touch ttl type unlink xack xackdel xadd xaddall xaddmulti xcfgset xdel xdelex xextend xgroup|create \
     xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|getpolicy xgroup|pause xgroup|redrive xgroup|resume \
     xgroup|setid xgroup|setpolicy xlen xnack xschedule xsetid xtrim xunschedule zadd zcard zcount zincrby zlexcount \
-    zmscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrank zscore";
+    zmscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrank zscore \
+    xgroup|cancel xgroup|complete xgroup|state";
 
 /// The commands among the cases that no script may call.
 const NOT_IN_SCRIPTS: &str =

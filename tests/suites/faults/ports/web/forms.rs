@@ -149,6 +149,23 @@ fn what_is_confirmed_is_what_was_asked_and_is_audited_in_plain_words() {
 
 #[test]
 #[ignore = "needs curl"]
+fn a_job_is_cancelled_from_its_page_and_the_group_shows_its_levels() {
+    let mut console = Console::start();
+    let lines = ["XGROUP SETPOLICY s g KEEPOUTCOMES 3600000 PRIORITYBY n", "XADD s 3-0 n 5"];
+    console.client.ask_all(lines.map(str::to_owned)).unwrap();
+    console.assert_shows("group?key=s&group=g", "has yet to look at 1 entry");
+    console.assert_shows("entry?key=s&id=1-0", "action=cancel");
+    let cancel = "action=cancel&key=s&group=g&id=1-0";
+    assert_eq!(console.post_as("viewer:v", cancel).0, 403);
+    let question = console.assert_says(cancel, 202, "gets it again");
+    let page = console.assert_says(&confirmed(&question), 200, "its work may still happen");
+    assert!(page.contains(">cancelled<") && !page.contains("action=cancel"), "{page}");
+    console.wait_audited("job cancel s g 1-0", "OK");
+    console.assert_says(&confirmed(&question), 200, "had ended already");
+}
+
+#[test]
+#[ignore = "needs curl"]
 fn an_entry_is_scheduled_once_and_can_be_cancelled() {
     let mut console = Console::start();
     let schedule = r#"action=append&key=s&once=7&due=in+3h&fields={"n":3}"#;

@@ -6,7 +6,8 @@ use streams::reply::{
     PendingDetail, StreamFullInfo, StreamInfo, StreamSummary,
 };
 
-use super::{each, entries, entry, id, number_or_null};
+use super::values::{each, id, number_or_null};
+use super::{entries, entry};
 
 pub(crate) fn stream(out: &mut Writer<'_>, info: &StreamInfo<Entry>) {
     out.map(10 + if info.summary.idempotence.is_some() { IDEMPOTENCE_PAIRS } else { 0 });

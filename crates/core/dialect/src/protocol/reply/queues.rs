@@ -5,9 +5,11 @@ use bytes::Bytes;
 use resp::Writer;
 use streams::controls::{Holds, Pause};
 use streams::policy::{Policy, PolicyOption, Range, Value};
+use streams::priority::Level;
 use streams::schedule::{Repeat, ScheduledPage};
 
-use super::{each, id, number_or_null, texts};
+use super::texts;
+use super::values::{each, id, number_or_null};
 
 /// Writes a consumer group's policy as a map. It lists the options of cluster format 7, and newer
 /// options only up to the newest format that the policy uses, because client programs rely on the length
@@ -33,13 +35,15 @@ pub(crate) fn policy(out: &mut Writer<'_>, policy: &Policy) {
 }
 
 /// Writes the reply of XGROUP HOLDS: a map of what holds back a consumer group's deliveries. Its field
-/// `blocking` lists `[value, pending id, count]`.
+/// `blocking` lists `[value, pending id, count]`, and `levels` lists `[level, count]`.
 pub(crate) fn holds(out: &mut Writer<'_>, holds: &Holds) {
     let resumes_in_ms = match holds.pause {
         Pause::ForMs(ms) => Some(ms),
         Pause::None | Pause::UntilResumed => None,
     };
-    out.map(if holds.quotas.is_some() { 7 } else { 4 } + usize::from(holds.largest.is_some()));
+    let has_levels = !holds.blocked_by_level.is_empty();
+    let optional_count = usize::from(holds.largest.is_some()) + usize::from(has_levels);
+    out.map(if holds.quotas.is_some() { 7 } else { 4 } + optional_count);
     out.bulk("paused");
     out.unsigned(u64::from(holds.pause != Pause::None));
     number_or_null(out, "resumes-in", resumes_in_ms);
@@ -65,6 +69,13 @@ pub(crate) fn holds(out: &mut Writer<'_>, holds: &Holds) {
             out.unsigned(key.blocked_count);
             out.unsigned(key.pending_count);
         });
+    }
+    if has_levels {
+        out.bulk("levels");
+        out.array(Level::ALL.len());
+        for (level, count) in Level::ALL.iter().zip(&holds.blocked_by_level) {
+            each(out, &[level.number().into(), *count], |out, number| out.unsigned(*number));
+        }
     }
 }
 

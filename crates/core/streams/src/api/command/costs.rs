@@ -75,6 +75,8 @@ pub(crate) enum Adds<'a> {
     /// A policy, a pause or a retention can keep a stream in memory.
     Policy(&'a Bytes),
     Retention(&'a Bytes),
+    /// A group remembers a cancelled job until it has passed it.
+    Cancelled(&'a Bytes),
     Strings(&'a StringCommand),
     Elements(&'a Bytes, &'a CollectionCommand),
     /// Elements that are in memory already, under another key.

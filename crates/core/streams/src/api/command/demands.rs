@@ -36,6 +36,7 @@ impl Command {
             | Adds::Piece(_) => self.keys().map(Demand::Data).for_each(visit),
             Adds::Policy(key)
             | Adds::Retention(key)
+            | Adds::Cancelled(key)
             | Adds::Elements(key, _)
             | Adds::Copy { to: key, .. } => visit(Demand::Data(key)),
             Adds::Group { key, group } => visit(Demand::Group { key, group }),

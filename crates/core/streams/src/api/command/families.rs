@@ -8,6 +8,7 @@ use crate::api::command::{AutoClaim, Claim, GroupStart, Nack, References, Trim};
 use crate::api::controls::Pause;
 use crate::api::defaults::Defaults;
 use crate::api::delivery::{Action, Fetch, Token};
+use crate::api::jobs::JobResult;
 use crate::api::key::{ExpireCondition, ExpireTime};
 use crate::api::list::MoveItem;
 use crate::api::lost::LostBlocks;
@@ -60,6 +61,8 @@ pub enum StreamCommand {
     DeleteIdle { key: Bytes },
     /// Forgets expired request ids of a stream. The leader proposes it.
     ExpireIds { key: Bytes },
+    /// Removes outcomes of jobs that have expired, or whose groups no longer keep any. The leader proposes it.
+    ExpireOutcomes { key: Bytes },
 }
 
 /// The commands that manage groups, their consumers and their policies.
@@ -114,6 +117,10 @@ pub enum SettlementCommand {
     Ack { key: Bytes, group: Bytes, ids: Vec<EntryId> },
     /// XACKDEL.
     AckDelete { key: Bytes, group: Bytes, ids: Vec<EntryId>, references: References },
+    /// XGROUP COMPLETE: acknowledges one entry. A group with KEEPOUTCOMES keeps the result.
+    Complete { key: Bytes, group: Bytes, id: EntryId, result: JobResult },
+    /// XGROUP CANCEL: ends a job unless it has ended. The reply has the state in which it was before.
+    Cancel { key: Bytes, group: Bytes, id: EntryId, reason: Bytes },
     /// XNACK.
     Nack(Nack),
     /// XEXTEND: ACKWAIT starts anew for those of the entries that the consumer still owns. The reply

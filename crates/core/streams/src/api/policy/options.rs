@@ -107,6 +107,11 @@ options! {
     /// With this many unread and pending entries, the appends of clients are refused.
     backlog_max: Option<u64> =>
         MaxBacklog, "MAXBACKLOG", "max-backlog", Range::Count(PENDING_LIMIT_MAX), Quotas;
+    /// The name of an entry field that has the entry's [`Level`](crate::priority::Level).
+    priority_by: Option<Bytes> => PriorityBy, "PRIORITYBY", "priority-by", Range::Field, Jobs;
+    /// For how long the group keeps the outcome of each job that has ended.
+    keep_outcomes_ms: Option<u64> =>
+        KeepOutcomes, "KEEPOUTCOMES", "keep-outcomes", Range::Millis, Jobs;
 }
 
 /// The description of one policy option: its names, its allowed values and its requirements.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use base::Feature;
+use base::{Feature, Format};
 
 use super::{Policy, PolicyOption, Value};
 
@@ -87,8 +87,24 @@ impl PolicyPatch {
         self.values.feature(match self.as_released() {
             Some(ReleasedPatch::Basic) => Feature::Controls,
             Some(ReleasedPatch::WithControls | ReleasedPatch::WithQuotas) => Feature::Quotas,
-            None => Feature::PolicyPatches,
+            // Even an option that is only cleared has a number that older programs don't know.
+            None => {
+                let of_named = self.named.iter().map(|option| option.row().feature);
+                of_named.fold(Feature::PolicyPatches, Feature::later)
+            }
         })
+    }
+
+    /// Stops clearing the options that no policy can have in a cluster with this format.
+    pub fn fit(&mut self, format: Format) {
+        let Self { named, values } = self;
+        named.retain(|it| {
+            let feature = it.row().feature;
+            // A patch of format 14 may name all earlier options.
+            feature.later(Feature::PolicyPatches) == Feature::PolicyPatches
+                || format.has(feature)
+                || values.get(*it).is_some()
+        });
     }
 }
 

@@ -54,6 +54,11 @@ pub(crate) enum QueryReads<'a> {
         group: &'a Bytes,
         keys_max: u64,
     },
+    /// The entries and the outcomes of these jobs.
+    Jobs {
+        group: &'a Bytes,
+        ids: &'a [EntryId],
+    },
     Scheduled {
         after: Option<EntryId>,
         count: u64,

@@ -71,6 +71,16 @@ impl Query {
                 reads(Feature::Quotas, One(key)).with(group).of(Little)
             }
             Self::Reasons { key, group, .. } => reads(Feature::Reasons, One(key)).with(group),
+            Self::Jobs { key, group, ids } => reads(Feature::Jobs, One(key))
+                .on_followers()
+                .with(group)
+                .with_list(ids)
+                .of(QueryReads::Jobs { group, ids }),
+            Self::Tokens { key, group, tokens } => reads(Feature::Jobs, One(key))
+                .on_followers()
+                .with(group)
+                .with_list(tokens)
+                .of(Little),
             Self::OldestUnacknowledged { key, group } => {
                 reads(OldestEntries, One(key)).with(group).of(Little)
             }

@@ -1,12 +1,15 @@
 //! The new entries of a read in a group with ORDERBY: first the blocked ones whose keys are free by
 //! now, then those ahead of the group. An entry ahead whose key is taken becomes blocked.
 //!
-//! With FAIRBY the steps are swapped: every entry ahead becomes blocked, and then the keys take turns.
-//! In its turn a key delivers a retry, if it has one that is due.
+//! With FAIRBY or PRIORITYBY the steps are swapped: every entry ahead becomes blocked, and then the keys take
+//! turns. In its turn a key delivers a retry, if it has one that is due.
+//!
+//! Any group that has cancelled jobs ahead of it reads this way, too, and passes over them.
 
 use base::EntryId;
 
 use crate::api::command::ReadGroup;
+use crate::api::controls::ObstacleKind;
 use crate::api::error::Fault;
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
 use crate::data::blocks::block::RawEntry;
@@ -92,7 +95,7 @@ impl ReadingConsumer<'_> {
     /// Delivers blocked entries whose keys are free, and retries whose turn has come.
     fn deliver_ready(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
         while self.may_go_on(progress)
-            && let Some(id) = self.next_ready()
+            && let Some(id) = self.next_ready(progress)
             && admits_entry(self.stream, self.blocks, id, &mut progress.blocks)?
         {
             if let Some(pending) = self.group.pending.get(&id).copied() {
@@ -128,7 +131,14 @@ impl ReadingConsumer<'_> {
         Ok(())
     }
 
-    fn next_ready(&mut self) -> Option<EntryId> {
+    fn next_ready(&mut self, progress: &mut OrderedRead<'_>) -> Option<EntryId> {
+        if self.group.priority_field().is_some() && self.new_entries_max(progress.read) == 0 {
+            // Only retries need no memory, and turns alone would never reach those of a lower level.
+            let (id, passed) =
+                self.group.order_mut().first_retry_in_line(progress.scans_left as usize)?;
+            progress.scans_left -= passed as u64;
+            return Some(id);
+        }
         let blocked = self.group.order_mut().first_ready();
         match self.group.order_mut().first_retry() {
             Some(retry)
@@ -197,10 +207,17 @@ impl ReadingConsumer<'_> {
         has_intake && self.may_go_on(progress) && self.group.may_block()
     }
 
-    /// Delivers or blocks the next entry. Returns `false` if the reply has no room for it, which
+    /// Delivers, blocks or skips the next entry. Returns `false` if the reply has no room for it, which
     /// spends the read's budget.
     fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut OrderedRead<'_>) -> bool {
         let id = entry.id;
+        if self.group.pass_cancelled(id) {
+            progress.scans_left -= 1;
+            return true;
+        }
+        if self.group.has_invalid_level(entry) {
+            self.group.warn(ObstacleKind::InvalidLevel, id, self.now_ms);
+        }
         let key = self.group.key_of(entry);
         if self.group.is_fair() || self.group.order_mut().is_taken(key) {
             // The entry may be pending already, if the group was moved back. It starts anew.

@@ -11,16 +11,21 @@
 //!           unknown    the ids whose keys have yet to be read from the stream
 //!           passed_over  with FAIRBY, key -> its retries that a reader could not take in their turn
 //! ```
+//! PRIORITYBY works as FAIRBY does, but a key has a queue for each level: see [`super::discipline`].
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem::discriminant;
+use std::ops::RangeInclusive;
 
 use base::EntryId;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::key_queue::{KeyQueue, Standing};
+use super::discipline::{Discipline, rank_of};
+use super::key_queue::{KeyQueue, Load, Standing};
 use super::turns::Turns;
+use crate::api::priority::Level;
 use crate::data::containers::checksum::{HashSum, Summand, hash_of};
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::groups::claim_order::RetryTurn;
@@ -55,26 +60,6 @@ impl Summand<EntryId> for Key {
             Self::Unknown => hash_of([id.ms, id.seq, 0]),
             Self::Missing => hash_of([id.ms, id.seq, 1]),
             Self::Hash(hash) => hash_of([id.ms, id.seq, 2, *hash]),
-        }
-    }
-}
-
-/// The rule that picks the key to serve next, among the keys that may have an entry delivered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Discipline {
-    /// ORDERBY: the key with the oldest entry.
-    #[default]
-    OldestFirst,
-    /// FAIRBY: the keys take turns, and each may have up to `per_key` pending entries.
-    InTurns { per_key: u64 },
-}
-
-impl Discipline {
-    /// The number of pending entries at which a key gets no further entry delivered.
-    fn per_key(self) -> u64 {
-        match self {
-            Self::OldestFirst => 1,
-            Self::InTurns { per_key } => per_key,
         }
     }
 }
@@ -118,6 +103,8 @@ pub(crate) struct Order {
     unknown: BTreeSet<EntryId>,
     blocked_count: u64,
     discipline: Discipline,
+    /// With PRIORITYBY, the number of blocked entries whose level is known, by its rank.
+    pub(crate) blocked_by_level: [u64; Level::ALL.len()],
     pub(crate) turns: Turns,
     /// The number of blocked entries that the keys in `turns` can deliver without exceeding PERKEY.
     in_line_count: u64,
@@ -152,9 +139,10 @@ impl Order {
     /// The blocked entry that is delivered next. With FAIRBY there is none if the key whose turn it is has
     /// only retries to deliver.
     pub(crate) fn first_ready(&self) -> Option<EntryId> {
-        let in_line = || match self.first_in_line()?.standing(self.discipline.per_key()) {
-            Standing::Ready { first, .. } => Some(first),
-            Standing::NoneBlocked | Standing::Blocking { .. } => None,
+        let in_line = || {
+            let hash = *self.turns.line.first()?.1;
+            let is_ready = matches!(self.standing(hash), Standing::Ready { .. });
+            self.queues.get(&hash).filter(|_| is_ready)?.blocked.first()
         };
         self.ready.first().copied().or_else(in_line)
     }
@@ -164,8 +152,23 @@ impl Order {
         self.first_in_line().filter(|_| self.ready.is_empty())?.retries.first()
     }
 
+    /// The first retry of any key in the line, and the number of keys before that one. Examines up to `keys_max` keys.
+    pub(crate) fn first_retry_in_line(&self, keys_max: usize) -> Option<(EntryId, usize)> {
+        let mut line = self.turns.line.numbers().take(keys_max).enumerate();
+        line.find_map(|(passed, hash)| Some((self.queues.get(&hash)?.retries.first()?, passed)))
+    }
+
     fn first_in_line(&self) -> Option<&KeyQueue> {
         self.queues.get(self.turns.line.first()?.1)
+    }
+
+    /// The sum of all queues of the key that has the queue `hash`.
+    fn load(&self, hash: u64) -> Load {
+        Load::of(self.queues.range(self.discipline.queues_of_key(hash)).map(|(_, queue)| queue))
+    }
+
+    fn standing(&self, hash: u64) -> Standing {
+        self.load(hash).standing(self.discipline.per_key())
     }
 
     /// Notes the new [`RetryTurn`] of a pending entry. Returns `false` if the entry has no key.
@@ -199,24 +202,33 @@ impl Order {
 
     /// The entries that reads will probably deliver next, in that order. It ignores PERKEY.
     pub(crate) fn upcoming(&self) -> impl Iterator<Item = EntryId> {
-        let queues = self.turns.line.numbers().filter_map(|hash| self.queues.get(&hash));
+        let places =
+            |place: u64| Some(self.discipline.places_of(*self.turns.line.from(place).next()?.1));
+        let levels = std::iter::successors(places(0), move |it| places(it.end().checked_add(1)?));
+        self.ready.iter().copied().chain(levels.flat_map(|places| self.in_turns(places)))
+    }
+
+    /// The entries of the keys in some places of the line, one of each key in turn.
+    fn in_turns(&self, places: RangeInclusive<u64>) -> impl Iterator<Item = EntryId> {
+        let keys =
+            self.turns.line.from(*places.start()).take_while(move |(it, _)| places.contains(it));
+        let queues = keys.filter_map(|(_, hash)| self.queues.get(hash));
         let mut line = queues.map(|it| it.retries.iter().chain(it.blocked.iter()).peekable());
         let mut served = VecDeque::new();
-        let in_turns = std::iter::from_fn(move || {
+        std::iter::from_fn(move || {
             let mut of_key = line.next().or_else(|| served.pop_front())?;
             let id = of_key.next();
             if of_key.peek().is_some() {
                 served.push_back(of_key);
             }
             id
-        });
-        self.ready.iter().copied().chain(in_turns)
+        })
     }
 
     /// Ends the turn of the key whose entry is [`Order::first_ready`] or [`Order::first_retry`].
     pub(crate) fn end_turn(&mut self) {
         if self.ready.is_empty() {
-            self.turns.rotate();
+            self.turns.rotate(self.discipline);
         }
     }
 
@@ -238,7 +250,7 @@ impl Order {
     pub(crate) fn blocking(&self) -> impl Iterator<Item = Blocking> {
         self.blocking.iter().filter_map(|&(Reverse(count), pending)| {
             let Key::Hash(hash) = self.keys.get(&pending)? else { return None };
-            let first_blocked = self.queues.get(hash)?.blocked.first()?;
+            let first_blocked = self.load(*hash).first_blocked?;
             Some(Blocking { pending, first_blocked, blocked_count: count as u64 })
         })
     }
@@ -246,11 +258,11 @@ impl Order {
     /// With FAIRBY, the keys that have blocked entries, in descending order of how many they have.
     pub(crate) fn largest(&self) -> impl Iterator<Item = KeySize> {
         self.largest.iter().filter_map(|(Reverse(count), hash)| {
-            let queue = self.queues.get(hash)?;
+            let load = self.load(*hash);
             Some(KeySize {
-                first_blocked: queue.blocked.first()?,
+                first_blocked: load.first_blocked?,
                 blocked_count: *count as u64,
-                pending_count: queue.pending.len() as u64,
+                pending_count: load.pending_count as u64,
             })
         })
     }
@@ -259,7 +271,7 @@ impl Order {
     /// for another delivery.
     pub(crate) fn blocker_of(&self, id: EntryId) -> Option<EntryId> {
         let Key::Hash(hash) = self.keys.get(&id)? else { return None };
-        match self.queues.get(hash)?.standing(self.discipline.per_key()) {
+        match self.standing(*hash) {
             Standing::Blocking { pending, .. } => Some(pending),
             Standing::NoneBlocked | Standing::Ready { .. } => None,
         }
@@ -281,7 +293,7 @@ impl Order {
         retries: &[(EntryId, RetryTurn)],
     ) -> bool {
         let stored_count = self.turns.line.len();
-        if !self.turns.link() {
+        if !self.turns.link(self.discipline) {
             return false;
         }
         // In this order no key is ready for a moment, which would change the line.
@@ -290,12 +302,12 @@ impl Order {
                 self.derive(*id, *key, stage);
             }
         }
-        let Discipline::InTurns { per_key } = self.discipline else {
+        if !self.discipline.takes_turns() {
             return stored_count == 0 && retries.is_empty();
-        };
-        retries.iter().all(|(id, turn)| self.set_retry(*id, *turn))
-            && self.turns.line.len() == stored_count
-            && self.queues.values().filter(|it| it.wants_turn(per_key)).count() == stored_count
+        }
+        let are_keyed = retries.iter().all(|(id, turn)| self.set_retry(*id, *turn));
+        let wanting = self.queues.iter().filter(|(hash, it)| it.wants_turn(self.standing(**hash)));
+        are_keyed && self.turns.line.len() == stored_count && wanting.count() == stored_count
     }
 
     /// Changes PERKEY. Keys that stay ready keep their places in the line.
@@ -304,23 +316,25 @@ impl Order {
         if before == discipline {
             return;
         }
-        let queues = std::mem::take(&mut self.queues);
-        for (hash, queue) in &queues {
-            self.follow(queue.standing(before.per_key()), queue.standing(discipline.per_key()));
-            self.follow_in_line(
-                *hash,
-                queue.wants_turn(before.per_key()),
-                queue.wants_turn(discipline.per_key()),
-            );
+        let mut from = Some(0);
+        while let Some((&hash, _)) = from.and_then(|from| self.queues.range(from..).next()) {
+            let load = self.load(hash);
+            let standings = [before, discipline].map(|it| load.standing(it.per_key()));
+            self.follow(standings[0], standings[1]);
+            self.follow_in_line(hash, standings[1]);
+            from = discipline.queues_of_key(hash).end().checked_add(1);
         }
-        self.queues = queues;
     }
 
     /// Enters an item of `keys` into the derived state.
     fn derive(&mut self, id: EntryId, key: Key, stage: Stage) {
         self.blocked_count += u64::from(stage == Stage::Blocked);
-        self.has_seen_value =
-            self.has_seen_value || matches!(key, Key::Hash(_)) && key != Key::of(Some(b""));
+        let of_key = |key| match key {
+            Key::Hash(hash) => Some(self.discipline.queues_of_key(hash)),
+            Key::Unknown | Key::Missing => None,
+        };
+        self.has_seen_value = self.has_seen_value
+            || of_key(key).is_some_and(|it| Some(it) != of_key(Key::of(Some(b""))));
         match (key, stage) {
             (Key::Unknown, _) => drop(self.unknown.insert(id)),
             (Key::Missing, _) => drop(self.ready.insert(id)),
@@ -425,39 +439,67 @@ impl Order {
 
     /// Changes the queue of a key.
     fn change(&mut self, hash: u64, change: impl FnOnce(&mut KeyQueue)) {
+        let discipline = self.discipline;
+        let mut other_levels = Load::default();
+        if discipline.has_levels() {
+            let all = self.queues.range(discipline.queues_of_key(hash));
+            other_levels = Load::of(all.filter(|(it, _)| **it != hash).map(|(_, queue)| queue));
+        }
         let mut queue = match self.queues.entry(hash) {
             Entry::Occupied(queue) => queue,
             Entry::Vacant(place) => place.insert_entry(KeyQueue::default()),
         };
-        let before = queue.get().standing(self.discipline.per_key());
-        let wanted_turn = queue.get().wants_turn(self.discipline.per_key());
-        let blocked_before = queue.get().blocked.len();
+        let load_before = other_levels.with(queue.get());
+        let before = load_before.standing(discipline.per_key());
+        let wanted_turn = queue.get().wants_turn(before);
         change(queue.get_mut());
-        let blocked_after = queue.get().blocked.len();
-        if blocked_before != blocked_after && self.discipline != Discipline::OldestFirst {
-            self.largest.remove(&(Reverse(blocked_before), hash));
-            self.largest.extend((blocked_after > 0).then_some((Reverse(blocked_after), hash)));
-        }
-        let after = queue.get().standing(self.discipline.per_key());
-        let wants_turn = queue.get().wants_turn(self.discipline.per_key());
+        let load_after = other_levels.with(queue.get());
+        let after = load_after.standing(discipline.per_key());
+        let wants_turn = queue.get().wants_turn(after);
         if queue.get().is_empty() {
             queue.remove();
         }
+        self.count_blocked(hash, load_before.blocked_count, load_after.blocked_count);
         self.follow(before, after);
-        self.follow_in_line(hash, wanted_turn, wants_turn);
+        match (discipline.takes_turns(), wanted_turn, wants_turn) {
+            (true, false, true) => self.turns.join(hash, discipline),
+            (true, true, false) => self.turns.leave(hash),
+            _ => {}
+        }
+        // PERKEY counts the pending entries of all levels.
+        if other_levels.blocked_count > 0 && discriminant(&before) != discriminant(&after) {
+            self.follow_in_line(hash, after);
+        }
     }
 
-    fn follow_in_line(&mut self, hash: u64, wanted_turn: bool, wants_turn: bool) {
-        match (self.discipline, wanted_turn, wants_turn) {
-            (Discipline::InTurns { .. }, false, true) => self.turns.join(hash),
-            (Discipline::InTurns { .. }, true, false) => self.turns.leave(hash),
-            _ => {}
+    /// Notes that the number of a key's blocked entries has changed, by a change of its queue `hash`.
+    fn count_blocked(&mut self, hash: u64, before: usize, after: usize) {
+        if before == after || !self.discipline.takes_turns() {
+            return;
+        }
+        let key = *self.discipline.queues_of_key(hash).start();
+        self.largest.remove(&(Reverse(before), key));
+        self.largest.extend((after > 0).then_some((Reverse(after), key)));
+        if self.discipline.has_levels() {
+            let count = &mut self.blocked_by_level[rank_of(hash)];
+            *count = *count + after as u64 - before as u64;
+        }
+    }
+
+    /// Lets each queue of a key join or leave the line, as the key's new standing demands.
+    fn follow_in_line(&mut self, hash: u64, of_key: Standing) {
+        for (hash, queue) in self.queues.range(self.discipline.queues_of_key(hash)) {
+            if queue.wants_turn(of_key) {
+                self.turns.join(*hash, self.discipline);
+            } else {
+                self.turns.leave(*hash);
+            }
         }
     }
 
     /// Keeps `ready`, `in_line_count` and `blocking` in step with a change of a key's queue.
     fn follow(&mut self, before: Standing, after: Standing) {
-        let takes_turns = self.discipline != Discipline::OldestFirst;
+        let takes_turns = self.discipline.takes_turns();
         match before {
             Standing::NoneBlocked => {}
             Standing::Ready { count, .. } if takes_turns => self.in_line_count -= count,

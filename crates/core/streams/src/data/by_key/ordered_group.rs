@@ -1,8 +1,8 @@
 //! Keeps the [`Order`] of a group in step with its policy, its position and its pending entries.
 //!
 //! * No entry of the order lies ahead of the group.
-//! * With ORDERBY or FAIRBY, the order has every other pending entry that has a key, unless the
-//!   entry has left the stream.
+//! * With ORDERBY, FAIRBY or PRIORITYBY, the order has every other pending entry that has a key, unless the
+//!   entry has left the stream. A cancelled job that still runs counts as pending here.
 //! * Without them, it has only blocked entries that an earlier policy left. All are ready.
 //! * The order has the key of every pending entry whose [`RetryTurn`] is not `None`.
 
@@ -14,8 +14,10 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::limits::ORDER_BLOCKED_MAX;
+use crate::api::priority::Level;
 
-use super::order::{Discipline, Key, Order, Stage};
+use super::discipline::{Discipline, at_level};
+use super::order::{Key, Order, Stage};
 use crate::data::blocks::block::{Blocks, RawEntry};
 use crate::data::groups::claim_order::RetryTurn;
 use crate::data::groups::group::Group;
@@ -29,16 +31,28 @@ impl Group {
         self.meta.policy.as_ref()?.key_field()
     }
 
+    pub(crate) fn priority_field(&self) -> Option<&Bytes> {
+        self.meta.policy.as_ref()?.priority_by.as_ref()
+    }
+
+    /// Whether the group sorts its entries into queues: it has ORDERBY, FAIRBY or PRIORITYBY.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.order_field().or(self.priority_field()).is_some()
+    }
+
     pub(in crate::data) fn discipline(&self) -> Discipline {
-        match self.meta.policy.as_ref().filter(|policy| policy.fair_by.is_some()) {
-            Some(policy) => Discipline::InTurns { per_key: policy.per_key.unwrap_or(u64::MAX) },
-            None => Discipline::OldestFirst,
+        let Some(policy) = &self.meta.policy else { return Discipline::OldestFirst };
+        let per_key = policy.per_key.unwrap_or(u64::MAX);
+        match (&policy.priority_by, &policy.fair_by) {
+            (Some(_), _) => Discipline::ByLevel { per_key },
+            (None, Some(_)) => Discipline::InTurns { per_key },
+            (None, None) => Discipline::OldestFirst,
         }
     }
 
-    /// Whether the group has FAIRBY.
+    /// Whether keys take turns: the group has FAIRBY or PRIORITYBY.
     pub(crate) fn is_fair(&self) -> bool {
-        self.discipline() != Discipline::OldestFirst
+        self.discipline().takes_turns()
     }
 
     /// The key of an entry that has this value in the ORDERBY or FAIRBY field. With FAIRBY, a missing
@@ -48,7 +62,16 @@ impl Group {
     }
 
     pub(crate) fn key_of(&self, entry: &RawEntry<'_>) -> Key {
-        self.key_for(self.order_field().and_then(|field| entry.value(field)))
+        match self.key_for(self.order_field().and_then(|field| entry.value(field))) {
+            Key::Hash(tenant) if let Some(field) = self.priority_field() => {
+                Key::Hash(at_level(tenant, Level::of(entry.value(field)).unwrap_or(Level::DEFAULT)))
+            }
+            key => key,
+        }
+    }
+
+    pub(crate) fn has_invalid_level(&self, entry: &RawEntry<'_>) -> bool {
+        self.priority_field().is_some_and(|field| Level::of(entry.value(field)).is_none())
     }
 
     /// Skips all blocked entries, as if they had been delivered and acknowledged.
@@ -57,10 +80,10 @@ impl Group {
         self.order_mut().remove_blocked(&blocked);
     }
 
-    /// Whether reads must use the group's `Order`: the group has ORDERBY or FAIRBY, or still has blocked
+    /// Whether reads must use the group's `Order`: the group has keys, or still has blocked
     /// entries from an earlier policy.
     pub(crate) fn is_ordered(&self) -> bool {
-        self.order_field().is_some() || self.blocked_count() > 0
+        self.has_keys() || self.blocked_count() > 0
     }
 
     /// The order, which is created when it is first needed.
@@ -129,6 +152,8 @@ impl Group {
     /// them again. If the position moves forward, the pending entries that it passes join the order.
     pub(crate) fn move_to(&mut self, last_id: EntryId) {
         let before = std::mem::replace(&mut self.meta.change().last_id, last_id);
+        self.cancelled.iter_mut().for_each(|it| it.forget_up_to(last_id));
+        self.end_cancelled_runs(|id, _| id > last_id);
         while let Some(id) = self.last_in_order().filter(|id| *id > last_id) {
             self.set_turn(id, RetryTurn::None);
             let stage = self.stage_of(id);
@@ -144,7 +169,7 @@ impl Group {
         if !self.is_ordered() || id > self.meta.last_id {
             return;
         }
-        if !self.order_mut().unblock(id) && self.order_field().is_some() {
+        if !self.order_mut().unblock(id) && self.has_keys() {
             self.order_mut().insert(id, Key::Unknown, Stage::Pending);
         }
     }
@@ -167,22 +192,21 @@ impl Group {
         }
     }
 
-    /// Notes that an entry has left the pending list, which frees its key.
+    /// Notes that an entry has left the pending list, which frees its key unless it is a cancelled job that still runs.
     pub(in crate::data) fn free_key(&mut self, id: EntryId) {
-        if let Some(order) = &mut self.order {
+        if self.cancelled_run(id).is_none()
+            && let Some(order) = &mut self.order
+        {
             order.remove(id, Stage::Pending);
         }
     }
 
-    /// Forgets all keys, after ORDERBY or FAIRBY was set, changed or removed. Blocked entries stay.
+    /// Forgets all keys, after ORDERBY, FAIRBY or PRIORITYBY was set, changed or removed. Blocked entries stay.
     pub(in crate::data) fn reorder(&mut self) {
+        self.end_cancelled_runs(|_, _| true);
         self.reposition_pending(|pending| pending.with_turn(RetryTurn::None));
         if let Some(mut order) = self.order.take() {
-            order.reset(
-                self.discipline(),
-                self.order_field().is_some(),
-                self.pending.iter().map(|(id, _)| *id),
-            );
+            order.reset(self.discipline(), self.has_keys(), self.pending.iter().map(|(id, _)| *id));
             self.order = Some(order);
         }
         self.order_pending_from(EntryId::MIN);
@@ -196,7 +220,7 @@ impl Group {
         budget: &mut BlockBudget,
         entries_max: u64,
     ) -> Result<u64, Fault> {
-        if self.order_field().is_none() {
+        if !self.has_keys() {
             return Ok(0);
         }
         let mut count = 0;
@@ -226,7 +250,7 @@ impl Group {
         let fits = |(id, key, stage): &(EntryId, Key, Stage)| match key {
             _ if *id > self.meta.last_id => false,
             Key::Missing => *stage == Stage::Blocked,
-            Key::Unknown | Key::Hash(_) => self.order_field().is_some(),
+            Key::Unknown | Key::Hash(_) => self.has_keys(),
         };
         entries.iter().all(fits) && self.order_mut().link(&entries, &retries)
     }
@@ -240,7 +264,7 @@ impl Group {
     /// Adds the pending entries from an id up to the group's position to the order, which must have
     /// none of them.
     fn order_pending_from(&mut self, first: EntryId) {
-        if self.order_field().is_none() {
+        if !self.has_keys() {
             return;
         }
         let passed =
@@ -256,7 +280,11 @@ impl Group {
     }
 
     /// The stage of an entry that the order has.
-    fn stage_of(&self, id: EntryId) -> Stage {
-        if self.pending.get(&id).is_some() { Stage::Pending } else { Stage::Blocked }
+    pub(in crate::data) fn stage_of(&self, id: EntryId) -> Stage {
+        if self.pending.get(&id).or(self.cancelled_run(id)).is_some() {
+            Stage::Pending
+        } else {
+            Stage::Blocked
+        }
     }
 }

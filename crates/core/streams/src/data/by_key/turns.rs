@@ -1,7 +1,9 @@
-//! The line in which the ready keys of a group with FAIRBY wait for their turns. A key is its hash.
+//! The line in which the ready keys of a group with FAIRBY or PRIORITYBY wait for their turns. A key is the hash
+//! of its queue.
 
 use std::collections::BTreeMap;
 
+use super::discipline::Discipline;
 use crate::data::containers::number_queue::NumberQueue;
 use crate::data::heap::HeapBytes;
 
@@ -14,9 +16,10 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// Puts a key at the end of the line, unless it has a place.
-    pub(super) fn join(&mut self, key: u64) {
-        self.places.entry(key).or_insert_with(|| self.line.push_back(key));
+    /// Puts a key behind the others of its level, unless it has a place.
+    pub(super) fn join(&mut self, key: u64, discipline: Discipline) {
+        let places = discipline.places_of(key);
+        self.places.entry(key).or_insert_with(|| self.line.push_back_within(&places, key));
     }
 
     pub(super) fn leave(&mut self, key: u64) {
@@ -30,12 +33,12 @@ impl Turns {
         self.line.first().map(|(place, _)| *place)
     }
 
-    /// Moves the first key to the end of the line.
-    pub(super) fn rotate(&mut self) {
+    /// Moves the first key behind the others of its level.
+    pub(super) fn rotate(&mut self, discipline: Discipline) {
         if self.line.len() > 1
             && let Some(key) = self.line.pop_front()
         {
-            self.places.insert(key, self.line.push_back(key));
+            self.places.insert(key, self.line.push_back_within(&discipline.places_of(key), key));
         }
     }
 
@@ -44,10 +47,12 @@ impl Turns {
         self.places.clear();
     }
 
-    /// Derives the places after the line was loaded. Returns `false` if it has a key twice.
-    pub(super) fn link(&mut self) -> bool {
+    /// Derives the places after the line was loaded. Returns `false` if it has a key twice, or among those
+    /// of another level.
+    pub(super) fn link(&mut self, discipline: Discipline) -> bool {
         self.places = self.line.iter().map(|(place, key)| (*key, *place)).collect();
         self.places.len() == self.line.len()
+            && self.places.iter().all(|(key, place)| discipline.places_of(*key).contains(place))
     }
 }
 

@@ -1,5 +1,7 @@
 //! A queue of numbers that a checkpoint saves in chunks, so that a change at either end costs one chunk.
 
+use std::ops::RangeInclusive;
+
 use super::checksum::{HashSum, Summand, hash_of};
 use super::chunks::ChunkMap;
 
@@ -12,7 +14,17 @@ pub(crate) type NumberQueue = ChunkMap<u64, u64, CHUNK_ITEMS, HashSum>;
 impl NumberQueue {
     /// Appends a number to the queue, and returns its place: the key under which it is stored.
     pub(in crate::data) fn push_back(&mut self, number: u64) -> u64 {
-        let place = self.last().map_or(0, |(last, _)| last + 1);
+        self.push_back_within(&(0..=u64::MAX), number)
+    }
+
+    /// As [`NumberQueue::push_back`], for a part of the queue that has a range of places to itself.
+    pub(in crate::data) fn push_back_within(
+        &mut self,
+        places: &RangeInclusive<u64>,
+        number: u64,
+    ) -> u64 {
+        let behind_last = self.at_or_before(places.end()).map_or(0, |(last, _)| last + 1);
+        let place = behind_last.max(*places.start());
         self.insert(place, number);
         place
     }

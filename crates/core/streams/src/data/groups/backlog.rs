@@ -50,7 +50,8 @@ impl Group {
     /// The number of unread, blocked and pending entries, if `ahead_count` entries follow the group's
     /// position.
     fn backlog(&self, ahead_count: u64) -> u64 {
-        ahead_count.saturating_add(self.blocked_count() + self.bounded_count())
+        let unread_count = ahead_count.saturating_sub(self.cancelled_ahead_count());
+        unread_count.saturating_add(self.blocked_count() + self.bounded_count())
     }
 }
 

@@ -18,10 +18,11 @@ const NEVER_MS: u64 = u64::MAX;
 
 impl Group {
     /// Replaces the policy, and returns whether the keys of the order were forgotten. The cost is
-    /// proportional to the pending and blocked entries if ORDERBY or FAIRBY changes, or if JITTER comes or
+    /// proportional to the pending and blocked entries if ORDERBY, FAIRBY or PRIORITYBY changes, or if JITTER comes or
     /// goes.
     pub(crate) fn set_policy(&mut self, policy: Option<Arc<Policy>>) -> bool {
-        let field_before = self.order_field().cloned();
+        let fields = |group: &Self| [group.order_field().cloned(), group.priority_field().cloned()];
+        let fields_before = fields(self);
         let was_fair = self.is_fair();
         let had_jitter = self.has_jitter();
         self.meta.change().policy = policy;
@@ -32,7 +33,7 @@ impl Group {
         if self.backlog_max().is_none() {
             self.meta.change().ahead_count = 0;
         }
-        let reorders = self.order_field() != field_before.as_ref() || self.is_fair() != was_fair;
+        let reorders = fields(self) != fields_before || self.is_fair() != was_fair;
         let discipline = self.discipline();
         if reorders {
             self.reorder();
@@ -78,9 +79,9 @@ impl Group {
         self.meta.policy.as_ref().is_some_and(|policy| policy.jitter_percent.is_some())
     }
 
-    /// Whether pending entries can hold back new ones: the group has ORDERBY, FAIRBY or MAXPENDING.
+    /// Whether pending entries can hold back new ones: the group has keys or MAXPENDING.
     pub(crate) fn waits_for_pending(&self) -> bool {
-        self.order_field().is_some() || self.pending_max().is_some()
+        self.has_keys() || self.pending_max().is_some()
     }
 
     /// A parked entry (rejected, with no dead-letter stream to take it) that can hold back other
@@ -92,7 +93,7 @@ impl Group {
         self.deadlines(rules).filter(|_| keeps_place || keeps_key)?.parked(now_ms).next()
     }
 
-    /// Whether the policy can withhold entries from readers: it has ORDERBY, FAIRBY, MAXPENDING or RATE.
+    /// Whether the policy can withhold entries from readers: it has keys, MAXPENDING or RATE.
     pub(crate) fn has_bounds(&self) -> bool {
         self.waits_for_pending() || self.rate().is_some()
     }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::api::activity::Activity;
+use crate::api::controls::ObstacleKind;
 use crate::api::memory::{Footprint, MemoryKind};
 use crate::api::policy::{Fate, Policy};
 use crate::api::read::CallId;
@@ -20,16 +21,19 @@ use crate::data::steps::CountedMap;
 use crate::data::tracked::Tracked;
 
 use super::calls::Calls;
+use super::cancelled::Cancelled;
 use super::claim_order::{ClaimOrder, DeliveryCount};
 use super::deadlines::Deadlines;
 use super::dormant::Dormant;
 use super::grace::Grace;
 use super::pending::{ConsumerNumber, Ownership, Pending};
 use super::reasons::Reasons;
+use super::warnings::Warnings;
 use crate::data::by_key::order::Order;
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::containers::number_queue::NumberQueue;
 use crate::data::heap::free_if_empty;
+use crate::data::timetable::outcome::ListNumber;
 
 /// The most pending entries in one chunk. A checkpoint writes a chunk as a whole.
 pub(crate) const PENDING_CHUNK_ITEMS: usize = 128;
@@ -126,6 +130,8 @@ pub(crate) struct GroupMeta {
     /// The extra time that the owners of pending entries got after the last outage, before they time
     /// out.
     pub(crate) grace: Option<Box<Grace>>,
+    /// With KEEPOUTCOMES, the list in the stream's timetable that has the group's outcomes.
+    pub(crate) outcomes: Option<ListNumber>,
 }
 
 /// A consumer group.
@@ -153,6 +159,9 @@ pub(crate) struct Group {
     pub(crate) dormant: Option<Dormant>,
     /// Why pending entries were last given back. `None` is the same as no reasons.
     pub(crate) reasons: Option<Box<Reasons>>,
+    /// `None` is the same as no cancelled jobs.
+    pub(crate) cancelled: Option<Box<Cancelled>>,
+    pub(crate) warnings: Option<Box<Warnings>>,
     /// The group's memory usage as included in the stream's total; `None` if the group may have changed since
     /// it was measured.
     pub(crate) counted: Option<GroupBytes>,
@@ -257,6 +266,11 @@ impl Group {
             }
             Some(_) | None => self.release_until(due_ms, id, deliveries),
         }
+    }
+
+    /// Lets the status name the group and an entry for some minutes.
+    pub(crate) fn warn(&mut self, kind: ObstacleKind, id: EntryId, now_ms: u64) {
+        self.warnings.get_or_insert_default().note(kind, id, now_ms);
     }
 
     pub(crate) fn dead_letter_key(&self) -> Option<&Bytes> {
@@ -368,7 +382,7 @@ impl Group {
     /// Rebuilds the group's derived state after it was loaded from a checkpoint. Returns `false` if the
     /// loaded parts contradict each other.
     pub(crate) fn link(&mut self) -> bool {
-        self.link_pending() && self.link_order() && self.link_reasons()
+        self.link_pending() && self.fits_cancelled() && self.link_order() && self.link_reasons()
     }
 
     /// Removes the name of a consumer, whose pending entries [`Group::give_back`] then releases.
@@ -376,6 +390,7 @@ impl Group {
     pub(crate) fn dismiss_consumer(&mut self, name: &[u8]) -> Option<u64> {
         let number = self.names.remove(name)?;
         self.meta.change().leaving.insert(number);
+        self.end_cancelled_runs(|_, run| run.owner() == Some(number));
         self.consumers.get(&number).map(|consumer| consumer.pending.len() as u64)
     }
 

@@ -49,19 +49,22 @@ impl Criterion {
     pub(super) fn of(self, group: &Group, floor: EntryId) -> Option<EntryId> {
         let has_policy = group.meta.policy.is_some();
         let has_blocked = group.blocked_count() > 0;
+        // Removals from the stream concern these entries in any group.
+        let has_marked = has_blocked || group.cancelled_count() > 0;
         let is_waiting = !group.meta.leaving.is_empty() || group.meta.paused_until_ms.is_some();
         match self {
             Self::Position => Some(group.meta.last_id),
             Self::Unfinished => group.first_unfinished(),
             Self::Blocking => has_blocked.then(|| group.first_unfinished())?,
             Self::Protected => group.protects().then(|| first_needed(group, EntryId::MIN))?,
-            Self::Affected => (has_blocked || has_policy && !is_overrun(group, floor))
+            Self::Affected => (has_marked || has_policy && !is_overrun(group, floor))
                 .then(|| first_needed(group, floor))?,
-            Self::Upkeep => (has_policy || has_blocked || is_waiting).then_some(EntryId::MIN),
-            Self::Busy => {
-                (has_policy && group.pending.len() > 0 || group.has_unknown_keys() || is_waiting)
-                    .then_some(EntryId::MIN)
-            }
+            Self::Upkeep => (has_policy || has_marked || is_waiting).then_some(EntryId::MIN),
+            Self::Busy => (has_policy && group.pending.len() > 0
+                || group.has_cancelled_runs()
+                || group.has_unknown_keys()
+                || is_waiting)
+                .then_some(EntryId::MIN),
         }
     }
 }
@@ -78,6 +81,7 @@ fn is_overrun(group: &Group, floor: EntryId) -> bool {
         && group.backlog_max().is_none()
         && group.meta.last_id < floor
         && group.blocked_count() == 0
+        && group.cancelled_count() == 0
         && group.first_unfinished_from(floor).is_none()
 }
 

@@ -7,7 +7,7 @@ use base::EntryId;
 use super::claim_order::{ClaimOrder, ClaimTier, RetryTurn};
 use super::group::{Group, GroupMeta};
 use super::group_index::Criterion;
-use crate::data::by_key::order::Key;
+use crate::data::by_key::order::{Key, Stage};
 use crate::data::stream::Stream;
 use crate::data::tracked::Tracked;
 
@@ -18,6 +18,7 @@ impl Stream {
             group.assert_indexed();
             group.assert_owned();
             group.assert_ordered();
+            assert!(group.fits_cancelled(), "a cancelled job is pending, or is not where it was");
         }
         for criterion in
             [Criterion::Position, Criterion::Unfinished, Criterion::Protected, Criterion::Busy]
@@ -81,7 +82,7 @@ impl Group {
         let ids = || self.order.iter().flat_map(|it| it.keys.iter()).map(|(id, _)| id);
         assert!(ids().all(|id| *id <= self.meta.last_id));
         assert_eq!(
-            ids().filter(|id| self.pending.get(id).is_none()).count() as u64,
+            ids().filter(|id| self.stage_of(**id) == Stage::Blocked).count() as u64,
             self.blocked_count()
         );
         for (id, _) in self.pending.iter().filter(|(_, it)| it.queueing.turn != RetryTurn::None) {

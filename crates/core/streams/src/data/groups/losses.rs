@@ -107,7 +107,7 @@ impl Stream {
             Some(group) => self.unread_in(blocks, &span, &ids, group)?.count,
             None => 0,
         };
-        self.add_lost(counts, overrun_count);
+        self.add_lost(counts, overrun_count, &ids);
         self.lose_passed(&ids, losses);
         Ok(())
     }
@@ -130,7 +130,7 @@ impl Stream {
             }
             counts.push((name.clone(), Removed::unread(live)));
         }
-        self.add_lost(counts, live.into());
+        self.add_lost(counts, live.into(), &(first..=last));
         self.lose_passed(&(first..=last), losses);
         true
     }
@@ -145,19 +145,23 @@ impl Stream {
             .filter(|(_, group)| is_behind(group));
         let counts =
             behind.map(|(name, _)| (name.clone(), Removed::unread(entries.count))).collect();
-        self.add_lost(counts, entries.count);
+        self.add_lost(counts, entries.count, &(entries.first..=entries.last));
         self.lose_passed(&(entries.first..=entries.last), losses);
     }
 
-    /// Updates the groups that have unfinished entries in the removed range `ids`. Drops their blocked entries.
+    /// Updates the groups that have unfinished entries in the removed range `ids`. Drops their blocked and
+    /// cancelled entries.
     /// With `Losses::Marked`, groups with a policy also mark their pending entries as removed.
     fn lose_passed(&mut self, ids: &RangeInclusive<EntryId>, losses: Losses) {
         let affected = self.groups_up_to(Criterion::Affected, *ids.end());
-        let affected =
-            affected.filter(|(_, group)| group.has_unfinished_between(*ids.start(), *ids.end()));
+        let affected = affected.filter(|(_, group)| {
+            group.has_unfinished_between(*ids.start(), *ids.end())
+                || group.cancelled_ahead_within(ids) > 0
+        });
         for name in Vec::from_iter(affected.map(|(name, _)| name.clone())) {
             let Some(group) = self.group_mut(&name) else { continue };
             group.lose_blocked(&group.blocked_within(ids));
+            group.cancelled.iter_mut().for_each(|it| it.forget_within(ids));
             if losses == Losses::Marked && group.meta.policy.is_some() {
                 group.mark_removed(ids);
             }
@@ -165,14 +169,20 @@ impl Stream {
     }
 
     /// Adds `counts` to the lost entries of the named groups, and `overrun_count` to the counter that all
-    /// overrun groups share.
-    fn add_lost(&mut self, counts: Vec<(Bytes, Removed)>, overrun_count: u64) {
+    /// overrun groups share. The cancelled jobs among the removed `ids` are no losses.
+    fn add_lost(
+        &mut self,
+        counts: Vec<(Bytes, Removed)>,
+        overrun_count: u64,
+        ids: &RangeInclusive<EntryId>,
+    ) {
         if let Some(index) = &mut self.group_index {
             index.removed_count += overrun_count;
         }
         for (name, removed) in counts {
             if let Some(group) = self.group_mut(&name) {
-                group.add_lost(removed.count - removed.pending_count);
+                let unread_count = removed.count - removed.pending_count;
+                group.add_lost(unread_count.saturating_sub(group.cancelled_ahead_within(ids)));
                 group.lower_ahead_count(removed.count);
             }
         }

@@ -17,6 +17,7 @@ const INDEXED_PER_REMOVED: usize = 3;
 impl Group {
     /// Makes an entry pending, and takes it from its previous owner.
     pub(crate) fn set_pending(&mut self, id: EntryId, pending: Pending) {
+        self.reopen(id);
         let before = self.pending.insert(id, pending);
         if before.is_none() {
             self.order_pending(id);

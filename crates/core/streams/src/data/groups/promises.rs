@@ -11,7 +11,8 @@ use super::group::Group;
 impl Group {
     /// Whether an outage can make a delivery time out.
     pub(crate) fn needs_grace(&self) -> bool {
-        self.ack_wait_ms().is_some() && self.pending.len() > 0 && !is_planted(Bug::NoGrace)
+        let has_deliveries = self.pending.len() > 0 || self.has_cancelled_runs();
+        self.ack_wait_ms().is_some() && has_deliveries && !is_planted(Bug::NoGrace)
     }
 
     /// Lets no delivery time out until the outage has been over for as long as it lasted, or for one

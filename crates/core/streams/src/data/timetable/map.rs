@@ -29,6 +29,13 @@ const CHUNK_SUMMARIES: usize = 32;
 /// quarter full on average, whichever items are removed.
 const MERGED_BYTES_MAX: usize = SCHEDULED_PAGE_BYTES_MAX / 2;
 
+/// The size to which a page is filled when it has overflowed, unless only ascending keys were added. The rest is room
+/// for the keys that come late.
+const DIVIDED_BYTES_MAX: usize = SCHEDULED_PAGE_BYTES_MAX * 2 / 3;
+
+/// A key with its new value, or with `None` to remove it.
+pub(super) type Change<'a> = (&'a [u8], Option<&'a [u8]>);
+
 /// What is known of a page without fetching it.
 #[derive(Clone, Debug)]
 pub(crate) struct Summary {
@@ -37,7 +44,7 @@ pub(crate) struct Summary {
     pub(crate) part: PartRef,
 }
 
-/// An ordered map whose items are stored in pages. A timetable has two: its entries and their names.
+/// An ordered map whose items are stored in pages. A timetable has several.
 #[derive(Clone, Debug)]
 pub(crate) struct PagedMap {
     kind: Kind,
@@ -138,6 +145,51 @@ impl PagedMap {
         }
         self.put_page(parts, slot, &items);
         self.merge_around(parts, blocks, slot)
+    }
+
+    /// Applies changes whose keys ascend, and writes each page once. Returns the items that were replaced or removed.
+    pub(super) fn change_all(
+        &mut self,
+        parts: &mut Parts,
+        blocks: &dyn Blocks,
+        mut changes: &[Change<'_>],
+    ) -> Result<Vec<(Bytes, Bytes)>, Fault> {
+        let mut former = Vec::new();
+        while let Some((key, _)) = changes.first() {
+            let slot =
+                self.at_or_before(key).or_else(|| self.slots.first_key_value()).map(|(_, it)| *it);
+            let next =
+                slot.and_then(|it| self.slot_after(it)).map(|it| &self.summary(it).first[..]);
+            let own_count = changes.partition_point(|(key, _)| next.is_none_or(|next| *key < next));
+            let page = slot
+                .map(|it| parts.get(blocks, self.summary(it).part))
+                .transpose()?
+                .unwrap_or_default();
+            let is_appended = next.is_none() && page::items(&page).all(|item| item.key < *key);
+            let items = merged(&page, &changes[..own_count], &mut former);
+            changes = &changes[own_count..];
+
+            let bytes = page::bytes_of(&items);
+            let is_divided = bytes > SCHEDULED_PAGE_BYTES_MAX && !is_appended;
+            let mut pages = page::cut(
+                &items,
+                if is_divided { DIVIDED_BYTES_MAX } else { SCHEDULED_PAGE_BYTES_MAX },
+            );
+            let Some(slot) = slot else {
+                pages.for_each(|items| self.add_page(parts, items));
+                continue;
+            };
+            let Some(first) = pages.next() else {
+                self.drop_page(parts, slot);
+                continue;
+            };
+            self.put_page(parts, slot, first);
+            pages.for_each(|items| self.add_page(parts, items));
+            if bytes < page.len() {
+                self.merge_around(parts, blocks, slot)?;
+            }
+        }
+        Ok(former)
     }
 
     /// Removes the first `count` items. Reads only the page in which they end.
@@ -257,6 +309,24 @@ impl PagedMap {
         self.summaries.insert(slot, summary.clone());
         self.list(slot, summary);
     }
+}
+
+/// The items of a page after some changes. Adds those that the changes replace or remove to `former`.
+fn merged<'a>(
+    page: &'a Bytes,
+    changes: &[Change<'a>],
+    former: &mut Vec<(Bytes, Bytes)>,
+) -> Vec<Item<'a>> {
+    let mut old = page::items(page).peekable();
+    let mut items = Vec::new();
+    for &(key, value) in changes {
+        items.extend(std::iter::from_fn(|| old.next_if(|item| item.key < key)));
+        let replaced = old.next_if(|item| item.key == key);
+        former.extend(replaced.map(|item| (page.slice_ref(item.key), page.slice_ref(item.value))));
+        items.extend(value.map(|value| Item { key, value }));
+    }
+    items.extend(old);
+    items
 }
 
 /// Divides the items of a page that is too large. Neither half is empty, because a single item takes

@@ -1,10 +1,11 @@
 //! A page of a timetable: consecutive items of one of its maps. It is used as it is stored.
 //!
 //! ```text
-//! page   version 1 u8 | kind u8 | item ...       kind 1: entries, 2: names. Never empty
+//! page   version 1 u8 | kind u8 | item ...       kind 1: entries, 2: names, 4: outcomes, 5: their ages
 //! item   length | key | length | value           lengths LEB128; the keys ascend
 //! ```
-//! Kind 3 is no page, but the long fields of one entry: see `record`.
+//! A page is never empty. Kind 3 is no page, but the long fields of one entry: see `record`. Kind 6 is the long
+//! text of one outcome: see `outcome`.
 
 use bytes::Bytes;
 
@@ -24,12 +25,16 @@ pub(crate) enum Kind {
     Entries = 1,
     Names = 2,
     Fields = 3,
+    Outcomes = 4,
+    Ages = 5,
+    Text = 6,
 }
 
 impl Kind {
     /// The kind of a part; `None` if the part has an unknown one, or an unknown version.
     pub(crate) fn of(part: &[u8]) -> Option<Self> {
-        let all = [Self::Entries, Self::Names, Self::Fields];
+        let all =
+            [Self::Entries, Self::Names, Self::Fields, Self::Outcomes, Self::Ages, Self::Text];
         all.into_iter().find(|kind| part.starts_with(&[VERSION, *kind as u8]))
     }
 }
@@ -52,6 +57,21 @@ impl Item<'_> {
 /// The size of a page with these items.
 pub(super) fn bytes_of(items: &[Item<'_>]) -> usize {
     HEADER_BYTES + items.iter().map(Item::bytes).sum::<usize>()
+}
+
+/// Cuts items into pages of at most `bytes_max` bytes.
+pub(super) fn cut<'a, 'b>(
+    mut items: &'a [Item<'b>],
+    bytes_max: usize,
+) -> impl Iterator<Item = &'a [Item<'b>]> {
+    std::iter::from_fn(move || {
+        let mut bytes = HEADER_BYTES;
+        let fitting = items.iter().take_while(|item| {
+            bytes += item.bytes();
+            bytes <= bytes_max
+        });
+        items.split_off(..fitting.count().max(1))
+    })
 }
 
 pub(crate) fn encode(kind: Kind, items: &[Item<'_>]) -> Bytes {

@@ -138,7 +138,7 @@ impl Parts {
 }
 
 pub(super) fn damaged(detail: impl Into<String>) -> Fault {
-    Fault::Damaged { what: "scheduled entries", detail: detail.into() }
+    Fault::Damaged { what: "scheduled entries or outcomes", detail: detail.into() }
 }
 
 impl HeapBytes for Parts {

@@ -174,8 +174,10 @@ pub(crate) fn decode_fields(part: &Bytes) -> Result<Texts, Fault> {
 
 /// The feature that a cluster must support to hold this part of a timetable.
 pub(crate) fn feature_of(part: &Bytes) -> Feature {
-    if Kind::of(part) != Some(Kind::Entries) {
-        return Feature::Schedules;
+    match Kind::of(part) {
+        Some(Kind::Entries) => {}
+        Some(Kind::Outcomes | Kind::Ages | Kind::Text) => return Feature::Jobs,
+        Some(Kind::Names | Kind::Fields) | None => return Feature::Schedules,
     }
     let records =
         page::items(part).map(|item| Record::decode(item.key, part.slice_ref(item.value)));

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::ops::RangeInclusive;
 
 use base::{Feature, Format};
 use bytes::Bytes;
@@ -26,7 +27,13 @@ const RELEASED_FORMAT: u32 = 16;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, u8, Feature); 0] = [];
+const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 5] = [
+    ("reply", 240..=241, Feature::Jobs),
+    ("refusal", 240..=241, Feature::Jobs),
+    ("state of a job", 0..=5, Feature::Jobs),
+    ("cause of waiting", 1..=6, Feature::Jobs),
+    ("end of a job", 1..=3, Feature::Jobs),
+];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;
@@ -125,8 +132,8 @@ fn a_new_tag_at_any_depth_needs_a_feature_of_a_new_format() {
     tags.probe(COMMANDS, |bytes| Command::decode(bytes).map(|it| Some(it.feature())));
     tags.probe(QUERIES, |bytes| Query::decode(bytes).map(|it| Some(it.feature())));
     tags.probe(REPLIES, |bytes| Reply::<EntryRef>::decode(bytes).map(|_| None));
-    for (kind, number, feature) in NEW_IN_REPLIES {
-        tags.note_sent((kind.to_owned(), number), feature);
+    for (kind, numbers, feature) in NEW_IN_REPLIES {
+        numbers.for_each(|number| tags.note_sent((kind.to_owned(), number), feature));
     }
     let released = released_tags();
     let waits = |tag: &Tag| tags.since.get(tag).is_some_and(|it| *it > Format::of(RELEASED_FORMAT));

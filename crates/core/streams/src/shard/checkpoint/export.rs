@@ -113,6 +113,7 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
     match part {
         PartKey::TurnChunk(..) | PartKey::RateChunk(..) => Feature::Quotas,
         PartKey::ReasonChunk(..) => Feature::Reasons,
+        PartKey::CancelledChunk(..) | PartKey::CancelledRunChunk(..) => Feature::Jobs,
         PartKey::Timetable(..) => record::feature_of(value),
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,

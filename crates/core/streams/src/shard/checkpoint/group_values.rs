@@ -1,12 +1,13 @@
 //! A group and its consumers in a checkpoint. Numbers are LEB128.
 //!
 //! ```text
-//! group           1 to 9 | name | last id | entries read? | next consumer number | in 1: its consumers
+//! group           1 to 10 | name | last id | entries read? | next consumer number | in 1: its consumers
 //!                 | from 3 on: policy? | count | number of a deleted consumer ...
 //!                 | from 4 on: lost entries | in 5: the end of its pause, ms
 //!                 | in 6: the end of its pause? | key and id of its last dead letter
 //!                 | from 7 on: the end of its pause? | its last dead letter? | entries ahead
 //!                 | from 8 on: count | stalled call ... | last settlement ms | grace?
+//!                 | in 10: owes a round u8 | the number of its list of outcomes
 //!   grace         count | start of an outage, ms ... | end ms
 //!   policy        as in `encoding/policy_values.rs`
 //! consumer chunk  1 | count | consumer ...
@@ -24,6 +25,7 @@ use crate::data::groups::calls::STALLED_MAX;
 use crate::data::groups::grace::{Grace, OUTAGES_MAX};
 use crate::data::groups::group::{Consumer, Group, GroupMeta, GroupNumber};
 use crate::data::groups::pending::ConsumerNumber;
+use crate::data::timetable::outcome::ListNumber;
 use crate::data::tracked::Tracked;
 use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
@@ -47,9 +49,13 @@ const VERSION_CALLS: u8 = 8;
 /// The encoding version of a group with `owes_round` set: new entries go before its next delivery that must be
 /// alone in a reply. It has the fields of version 8.
 const VERSION_ROUND: u8 = 9;
+/// The encoding version of a group with KEEPOUTCOMES.
+const VERSION_OUTCOMES: u8 = 10;
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.meta.owes_round {
+    let version = if group.meta.outcomes.is_some() {
+        VERSION_OUTCOMES
+    } else if group.meta.owes_round {
         VERSION_ROUND
     } else if group.has_calls_or_grace() {
         VERSION_CALLS
@@ -92,11 +98,15 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
     if version >= VERSION_CALLS {
         put_calls_and_grace(&mut to, group);
     }
+    if let Some(list) = group.meta.outcomes {
+        to.put_bool(group.meta.owes_round);
+        to.put_number(list.0);
+    }
     Bytes::from(to)
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_ROUND);
+    let version = version_of(value, VERSION_OUTCOMES);
     Decoder::decode(value, "group", version, |from| {
         let name = from.copied_bytes()?;
         let mut meta = GroupMeta {
@@ -129,6 +139,7 @@ pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, G
         if version >= VERSION_CALLS {
             read_calls_and_grace(from, &mut meta)?;
         }
+        read_outcomes(from, version, &mut meta)?;
         let mut group =
             Group { number, meta: Tracked::saved(meta), stored: true, ..Group::default() };
         if version < VERSION_CHUNKED {
@@ -170,6 +181,19 @@ fn read_calls_and_grace(from: &mut Decoder, group: &mut GroupMeta) -> Result<(),
     }
     group.grace = grace.map(Box::new);
     Ok(())
+}
+
+fn read_outcomes(from: &mut Decoder, version: u8, group: &mut GroupMeta) -> Result<(), Fault> {
+    if version == VERSION_OUTCOMES {
+        group.owes_round = from.bool()?;
+        group.outcomes = Some(ListNumber(from.number()?));
+    }
+    let keeps_outcomes = group.policy.as_ref().is_some_and(|it| it.keep_outcomes_ms.is_some());
+    if keeps_outcomes == group.outcomes.is_some() {
+        Ok(())
+    } else {
+        Err(from.damaged("list of outcomes"))
+    }
 }
 
 fn put_dead_letter(to: &mut Vec<u8>, (key, id): &(Bytes, EntryId)) {

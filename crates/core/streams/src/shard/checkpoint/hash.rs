@@ -245,6 +245,7 @@ impl Hasher {
         for (name, group) in stream.groups.iter() {
             self.group(name, group, stream.counted_losses(name, group));
             self.quotas_and_reasons(group, stream.ahead_count(group));
+            self.jobs(group);
         }
     }
 
@@ -381,6 +382,19 @@ impl Hasher {
             self.buffer.put_u64_le(list.checksum().0);
         }
         list.iter().take(if is_summed { 1 } else { list.len() })
+    }
+
+    /// Hashes the number of a group's list of outcomes, and its cancelled jobs.
+    fn jobs(&mut self, group: &Group) {
+        if let Some(list) = group.meta.outcomes {
+            self.buffer.put_raw(b"outcomes");
+            self.buffer.put_number(list.0);
+        }
+        if let Some(cancelled) = group.cancelled.as_ref().filter(|it| it.len() > 0) {
+            self.buffer.put_raw(b"cancelled");
+            self.buffer.put_u64_le(cancelled.ahead.checksum().0);
+            self.buffer.put_u64_le(cancelled.runs.checksum().0);
+        }
     }
 
     fn quotas_and_reasons(&mut self, group: &Group, ahead_count: u64) {

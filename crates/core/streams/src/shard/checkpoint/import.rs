@@ -165,7 +165,9 @@ impl Restoring {
         let is_balanced = progress.balance == 0;
         let mut key = loader.finish_key(Some(std::mem::take(&mut self.blocks.index))).ok()??;
         if !digests.is_empty() {
-            key.stream_mut()?.timetable = Some(self.assemble_timetable(&digests)?);
+            let stream = key.stream_mut()?;
+            stream.timetable = Some(self.assemble_timetable(&digests)?);
+            stream.link_outcomes().then_some(())?;
         }
         let has_its_tail = key.stream().is_none_or(|stream| {
             let tail = stream.tail.iter().map(|tail| tail.number.0);
@@ -188,7 +190,11 @@ fn is_consistent(key: &Key) -> bool {
                 .iter()
                 .all(|(_, it)| it.token().is_none_or(|it| it.get() < COUNTER_MAX))
     };
-    are_below(stream.groups.values().map(|it| it.number.0), stream.meta.group_next)
+    let numbers =
+        stream.groups.values().flat_map(|it| [Some(it.number.0), it.meta.outcomes.map(|it| it.0)]);
+    let lists = stream.timetable.iter().flat_map(|it| it.outcomes.lists());
+    are_below(numbers.flatten(), stream.meta.group_next)
+        && are_below(lists.map(|(it, _)| it.0), stream.meta.group_next)
         && stream.idempotence.number_next < COUNTER_MAX
         && stream.groups.values().all(is_group_consistent)
         && stream.last_live_id() <= stream.meta.last_id

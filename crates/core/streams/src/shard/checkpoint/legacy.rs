@@ -26,6 +26,7 @@ impl Piece {
             },
             Some(PartKey::Elements(..)) => Rules::V12,
             Some(PartKey::FingerprintChunk(..)) => Rules::V15,
+            Some(PartKey::CancelledChunk(..) | PartKey::CancelledRunChunk(..)) => Rules::V17,
             _ => Rules::V1,
         };
         self.parts.iter().any(|part| of_part(part) > rules)

@@ -123,18 +123,8 @@ impl Loader {
                 self.close()?;
                 self.open = Some(values::read_key(number, value)?);
             }
-            PartKey::IndexChunk(number, chunk) => {
-                let entries = index_values::read_index_chunk(value)?;
-                if !self.index(number)?.load_entries(chunk, &entries) {
-                    return Err(damaged("index out of order"));
-                }
-            }
-            PartKey::SummaryChunk(number, chunk) => {
-                let pages = index_values::read_summary_chunk(value)?;
-                if !self.index(number)?.load_summaries(chunk, &pages) {
-                    return Err(damaged("summaries out of order"));
-                }
-            }
+            PartKey::IndexChunk(number, chunk) => self.index_chunk(number, chunk, value)?,
+            PartKey::SummaryChunk(number, chunk) => self.summary_chunk(number, chunk, value)?,
             PartKey::ProducerChunk(number, chunk) => {
                 load_id_texts(self.stream(number)?, chunk, value)?
             }
@@ -156,13 +146,13 @@ impl Loader {
             }
             PartKey::Group(number, group) => self.load_group(number, group, value)?,
             PartKey::PendingChunk(number, group, chunk) => {
-                load_pending(self.group(number, group)?, chunk, value)?;
+                load_pending(self.group(number, group)?, chunk, value)?
             }
             PartKey::ConsumerChunk(number, group, chunk) => {
-                load_consumers(self.group(number, group)?, chunk, value)?;
+                load_consumers(self.group(number, group)?, chunk, value)?
             }
             PartKey::KeyChunk(number, group, chunk) => {
-                load_keys(self.group(number, group)?, chunk, value)?;
+                load_keys(self.group(number, group)?, chunk, value)?
             }
             PartKey::TurnChunk(number, group, chunk) => {
                 load_turns(self.group(number, group)?, chunk, value)?
@@ -173,8 +163,36 @@ impl Loader {
             PartKey::ReasonChunk(number, group, chunk) => {
                 load_reasons(self.group(number, group)?, chunk, value)?
             }
+            PartKey::CancelledChunk(number, group, chunk) => {
+                load_cancelled(self.group(number, group)?, chunk, value)?
+            }
+            PartKey::CancelledRunChunk(number, group, chunk) => {
+                load_cancelled_runs(self.group(number, group)?, chunk, value)?
+            }
         }
         Ok(())
+    }
+
+    fn index_chunk(
+        &mut self,
+        number: StreamNumber,
+        chunk: u64,
+        value: &Bytes,
+    ) -> Result<(), Fault> {
+        let entries = index_values::read_index_chunk(value)?;
+        let is_in_order = self.index(number)?.load_entries(chunk, &entries);
+        if is_in_order { Ok(()) } else { Err(damaged("index out of order")) }
+    }
+
+    fn summary_chunk(
+        &mut self,
+        number: StreamNumber,
+        chunk: u64,
+        value: &Bytes,
+    ) -> Result<(), Fault> {
+        let pages = index_values::read_summary_chunk(value)?;
+        let is_in_order = self.index(number)?.load_summaries(chunk, &pages);
+        if is_in_order { Ok(()) } else { Err(damaged("summaries out of order")) }
     }
 
     fn load_group(
@@ -396,6 +414,18 @@ fn load_reasons(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Faul
     if is_in_order { Ok(()) } else { Err(damaged("reason chunk out of order")) }
 }
 
+fn load_cancelled(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let ids = order_values::read_cancelled_chunk(value)?;
+    let is_in_order = group.cancelled.get_or_insert_default().ahead.load(chunk, ids);
+    if is_in_order { Ok(()) } else { Err(damaged("cancelled chunk out of order")) }
+}
+
+fn load_cancelled_runs(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let runs = pending_values::read_pending_chunk(value)?;
+    let is_in_order = group.cancelled.get_or_insert_default().runs.load(chunk, runs);
+    if is_in_order { Ok(()) } else { Err(damaged("chunk of cancelled runs out of order")) }
+}
+
 fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
     let is_in_order = group.order_mut().keys.load(chunk, order_values::read_key_chunk(value)?);
     if is_in_order { Ok(()) } else { Err(damaged("key chunk out of order")) }
@@ -405,6 +435,9 @@ fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> 
 fn link(stream: &mut Stream) -> Result<(), Fault> {
     if !stream.groups.values_mut().all(Group::link) {
         return Err(damaged("pending entries without their consumer, or keys without their order"));
+    }
+    if !stream.link_outcomes() {
+        return Err(damaged("number of outcomes"));
     }
     if !stream.idempotence.for_checkpoint().link() {
         return Err(damaged("numbers of request ids"));

@@ -1,10 +1,11 @@
-//! The chunks of a group's order in a checkpoint. Numbers are LEB128 unless noted otherwise.
+//! The chunks of a group's order, and of the cancelled jobs ahead of it, in a checkpoint. Numbers are LEB128 unless noted otherwise.
 //!
 //! ```text
 //! key chunk   1 | count | (ms − previous | seq (− previous where ms is the same) | key) ...
 //!   key       0: unknown; 1: missing; 2 | hash u64 LE
+//! cancelled   1 | count | (ms − previous | seq (− previous where ms is the same)) ...
 //! ```
-//! An entry that no pending chunk of the group has is blocked.
+//! An entry that no pending chunk of the group has is blocked. Cancelled runs are encoded as pending entries are.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -20,22 +21,42 @@ const MISSING: u8 = 1;
 const HASH: u8 = 2;
 
 pub(super) fn put_key_chunk(chunk: &[(EntryId, Key)]) -> Bytes {
+    put_chunk(chunk, put_key)
+}
+
+pub(super) fn read_key_chunk(value: &Bytes) -> Result<Vec<(EntryId, Key)>, Fault> {
+    read_chunk(value, "key chunk", read_key)
+}
+
+pub(super) fn put_cancelled_chunk(chunk: &[(EntryId, ())]) -> Bytes {
+    put_chunk(chunk, |_, ()| {})
+}
+
+pub(super) fn read_cancelled_chunk(value: &Bytes) -> Result<Vec<(EntryId, ())>, Fault> {
+    read_chunk(value, "chunk of cancelled jobs", |_| Ok(()))
+}
+
+fn put_chunk<T: Copy>(chunk: &[(EntryId, T)], put: fn(&mut Vec<u8>, T)) -> Bytes {
     let mut to = vec![VERSION];
     let mut previous = EntryId::MIN;
-    to.put_list(chunk, |to, (id, key)| {
+    to.put_list(chunk, |to, (id, value)| {
         put_id_after(to, previous, *id);
-        put_key(to, *key);
+        put(to, *value);
         previous = *id;
     });
     Bytes::from(to)
 }
 
-pub(super) fn read_key_chunk(value: &Bytes) -> Result<Vec<(EntryId, Key)>, Fault> {
-    Decoder::decode(value, "key chunk", VERSION, |from| {
+fn read_chunk<T>(
+    value: &Bytes,
+    what: &'static str,
+    read: fn(&mut Decoder) -> Result<T, Fault>,
+) -> Result<Vec<(EntryId, T)>, Fault> {
+    Decoder::decode(value, what, VERSION, |from| {
         let mut previous = EntryId::MIN;
         from.list(|from| {
             previous = read_id_after(from, previous)?;
-            Ok((previous, read_key(from)?))
+            Ok((previous, read(from)?))
         })
     })
 }

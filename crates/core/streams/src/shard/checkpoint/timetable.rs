@@ -1,4 +1,4 @@
-//! Saving and loading the scheduled entries of a stream. Numbers are LEB128 unless noted otherwise.
+//! Saving and loading the timetable of a stream. Numbers are LEB128 unless noted otherwise.
 //! `data::timetable` has the bytes of pages and of long fields, which a start doesn't read.
 //!
 //! ```text
@@ -36,6 +36,18 @@ impl Stream {
         }
         checkpoint_map(&mut timetable.entries, |it| key(TimetablePart::EntrySummaries(it)), parts);
         checkpoint_map(&mut timetable.names, |it| key(TimetablePart::NameSummaries(it)), parts);
+        timetable.outcomes.checkpoint(|number, list| {
+            checkpoint_map(
+                &mut list.by_job,
+                |it| key(TimetablePart::OutcomeSummaries(number, it)),
+                parts,
+            );
+            checkpoint_map(
+                &mut list.by_age,
+                |it| key(TimetablePart::AgeSummaries(number, it)),
+                parts,
+            );
+        });
         for (number, value) in &unsaved.added {
             parts.put.push((key(TimetablePart::Fetched(*number)), value.clone()));
         }
@@ -97,9 +109,16 @@ impl TimetableLoader {
             (TimetablePart::NameSummaries(chunk), Some(timetable)) => {
                 timetable.names.load(chunk, read_summaries(value)?)
             }
+            (TimetablePart::OutcomeSummaries(number, chunk), Some(timetable)) => {
+                let summaries = read_summaries(value)?;
+                timetable.outcomes.change(number, |list| list.by_job.load(chunk, summaries))
+            }
+            (TimetablePart::AgeSummaries(number, chunk), Some(timetable)) => {
+                let summaries = read_summaries(value)?;
+                timetable.outcomes.change(number, |list| list.by_age.load(chunk, summaries))
+            }
             (TimetablePart::Fetched(_), _) => true,
-            (TimetablePart::Counters, Some(_))
-            | (TimetablePart::EntrySummaries(_) | TimetablePart::NameSummaries(_), None) => false,
+            (TimetablePart::Counters, Some(_)) | (_, None) => false,
         };
         if fits { Ok(()) } else { Err(damaged("parts out of order")) }
     }
@@ -150,6 +169,12 @@ pub(super) fn put_hashed(to: &mut Vec<u8>, timetable: &Timetable) {
     to.put_raw(&put_counters(timetable));
     to.put_u64_le(timetable.entries.hash());
     to.put_u64_le(timetable.names.hash());
+    for (number, list) in timetable.outcomes.lists() {
+        to.put_raw(b"outcomes");
+        to.put_number(number.0);
+        to.put_u64_le(list.by_job.hash());
+        to.put_u64_le(list.by_age.hash());
+    }
 }
 
 pub(super) fn put_summary(to: &mut Vec<u8>, summary: &Summary) {

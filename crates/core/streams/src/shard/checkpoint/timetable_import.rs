@@ -1,9 +1,10 @@
-//! Puts the scheduled entries of a backup together again. A backup has only the pages and the long
-//! fields. They come from a client, so what does not fit is a reason to refuse, never a fault.
+//! Puts the timetable of a backup together again. A backup has only the pages, the long fields and the long
+//! texts of outcomes. They come from a client, so what does not fit is a reason to refuse, never a fault.
 //!
 //! Each part is checked when it arrives, and leaves memory with the next checkpoint. The restore
 //! keeps a *digest* of each page, from which the last piece builds the timetable. The restore's
-//! running hash checks that entries, names and long fields refer to each other.
+//! running hash checks that entries, names and long fields refer to each other, and so do outcomes, their ages and
+//! their texts.
 //!
 //! ```text
 //! digest   1 | kind u8 | summary | last key | greatest seq | greatest part number | size with fields
@@ -11,7 +12,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::api::error::Fault;
 use crate::api::limits::{
@@ -19,6 +20,7 @@ use crate::api::limits::{
 };
 use crate::data::timetable::Timetable;
 use crate::data::timetable::map::Summary;
+use crate::data::timetable::outcome::{self, Age, list_of};
 use crate::data::timetable::page::{self, Item, Kind};
 use crate::data::timetable::parts::PartRef;
 use crate::data::timetable::record::{self, Fields, Record, position_of};
@@ -30,7 +32,7 @@ use super::timetable::{put_summary, read_summary};
 
 const VERSION: u8 = 1;
 
-const PAGE_KINDS: [Kind; 2] = [Kind::Entries, Kind::Names];
+const PAGE_KINDS: [Kind; 4] = [Kind::Entries, Kind::Names, Kind::Outcomes, Kind::Ages];
 
 /// The metadata that a restore keeps for one timetable page, to assemble the timetable later.
 struct Digest {
@@ -60,7 +62,11 @@ impl Restoring {
                 *balance = balance.wrapping_add(part.hash());
                 None
             }
-            kind @ (Kind::Entries | Kind::Names) => {
+            Kind::Text => {
+                *balance = balance.wrapping_add(part.hash());
+                None
+            }
+            kind @ (Kind::Entries | Kind::Names | Kind::Outcomes | Kind::Ages) => {
                 Some(Digest::of(kind, part, value, balance)?.encode())
             }
         };
@@ -85,7 +91,14 @@ impl Restoring {
             match digest.kind {
                 Kind::Entries => timetable.entries.restore(digest.summary),
                 Kind::Names => timetable.names.restore(digest.summary),
-                Kind::Fields => return None,
+                kind @ (Kind::Outcomes | Kind::Ages) => {
+                    let number = list_of(&digest.summary.first)
+                        .filter(|it| list_of(&digest.last) == Some(*it))?;
+                    timetable
+                        .outcomes
+                        .change(number, |list| list.map_mut(kind).restore(digest.summary));
+                }
+                Kind::Fields | Kind::Text => return None,
             }
         }
         self.blocks.timetable.take()
@@ -101,7 +114,8 @@ fn are_apart(digests: &[Digest], kind: Kind) -> bool {
 
 impl Digest {
     /// Checks a page and returns its digest. A page of names adds the hashes of its names to `balance`. A
-    /// page of entries subtracts the hashes of the names and parts that its entries refer to.
+    /// page of entries subtracts the hashes of the names and parts that its entries refer to. Ages and outcomes
+    /// do the same.
     fn of(kind: Kind, part: PartRef, page: &Bytes, balance: &mut u64) -> Option<Self> {
         if page.len() > SCHEDULED_PAGE_BYTES_MAX {
             return None;
@@ -123,7 +137,11 @@ impl Digest {
             *balance = match kind {
                 Kind::Entries => balance.wrapping_sub(digest.add_entry(page, item)?),
                 Kind::Names => balance.wrapping_add(name_hash(item.key, position_of(item.value)?)?),
-                Kind::Fields => return None,
+                Kind::Outcomes => balance.wrapping_sub(digest.add_outcome(page, item)?),
+                Kind::Ages if item.value.is_empty() => {
+                    balance.wrapping_add(age_hash(Age::of(item.key)?))
+                }
+                Kind::Ages | Kind::Fields | Kind::Text => return None,
             };
         }
         (digest.sequence_max < COUNTER_MAX && digest.number_max < COUNTER_MAX).then_some(digest)
@@ -147,6 +165,17 @@ impl Digest {
                 Some(name_hash.wrapping_add(part.hash()))
             }
         }
+    }
+
+    /// Checks and counts an outcome. Returns the hashes of the age and the part that it refers to.
+    fn add_outcome(&mut self, page: &Bytes, item: Item<'_>) -> Option<u64> {
+        let record = outcome::Record::decode(item.key, page.slice_ref(item.value)).ok()?;
+        let part = record.part();
+        // The sequence of an outcome is the number of a part.
+        self.number_max =
+            self.number_max.max(record.age.sequence).max(part.map_or(0, |it| it.number));
+        self.bytes += part.map_or(0, |it| it.bytes as u64);
+        Some(age_hash(record.age).wrapping_add(part.map_or(0, PartRef::hash)))
     }
 
     fn encode(&self) -> Bytes {
@@ -179,4 +208,8 @@ fn name_hash(name: &[u8], position: EntryId) -> Option<u64> {
     let is_possible = (1..=SCHEDULED_NAME_BYTES_MAX).contains(&name.len());
     let text = [&position.ms.to_le_bytes(), name].concat();
     is_possible.then(|| xxh3_64_with_seed(&text, position.seq))
+}
+
+fn age_hash(age: Age) -> u64 {
+    xxh3_64(age.key().as_flattened())
 }

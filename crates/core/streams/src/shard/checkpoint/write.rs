@@ -308,6 +308,13 @@ impl Stream {
             let key = |chunk| PartKey::ReasonChunk(stream, number, chunk);
             parts.add_chunks(&mut reasons.texts, key, put_reason_chunk);
         }
+        if let Some(cancelled) = &mut group.cancelled {
+            let key = |chunk| PartKey::CancelledChunk(stream, number, chunk);
+            parts.add_chunks(&mut cancelled.ahead, key, order_values::put_cancelled_chunk);
+            let key = |chunk| PartKey::CancelledRunChunk(stream, number, chunk);
+            parts.add_chunks(&mut cancelled.runs, key, pending_values::put_pending_chunk);
+        }
+        group.cancelled.take_if(|cancelled| cancelled.len() == 0);
         if is_planted(Bug::CheckpointWithoutPending) {
             return;
         }

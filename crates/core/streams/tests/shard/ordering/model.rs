@@ -1,5 +1,5 @@
-//! What a group with controls, quotas and a pause must deliver, as plainly as possible: it
-//! searches its lists for every answer.
+//! What a group with controls, quotas, priorities and a pause must deliver, and what it must say of each job, as
+//! plainly as possible: it searches its lists for every answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,9 @@ pub(super) const WINDOW_MS: u64 = 12;
 
 /// The value of a field; `None` if the entry lacks it.
 pub(super) type Value = Option<u64>;
+
+/// What takes turns: a level, and a key at that level.
+type Lane = (u64, Value);
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Pending {
@@ -59,12 +62,21 @@ pub(super) struct Model {
     /// With FAIRBY, the most pending entries of a key.
     per_key: Option<usize>,
     /// For each key that waits for its turn, the keys that have had one meanwhile.
-    overtaken_by: BTreeMap<Value, BTreeSet<Value>>,
+    overtaken_by: BTreeMap<Lane, BTreeSet<Lane>>,
     /// The most deliveries in [`WINDOW_MS`], and the times of all since there is a rate.
     pub(super) rate: Option<usize>,
     pub(super) delivered_ms: Vec<u64>,
     pub(super) backlog_max: Option<usize>,
     pub(super) reasons: BTreeMap<u64, String>,
+    /// The level of each entry that was ever added.
+    pub(super) levels: BTreeMap<u64, u64>,
+    has_priorities: bool,
+    cancelled_ahead: BTreeSet<u64>,
+    /// The cancelled jobs that keep their keys.
+    pub(super) cancelled_runs: BTreeMap<u64, Value>,
+    keep_outcomes_ms: Option<u64>,
+    /// How and when each job has last ended.
+    outcomes: BTreeMap<u64, (&'static str, u64)>,
 }
 
 impl Model {
@@ -74,21 +86,30 @@ impl Model {
 
     fn key(&self, id: u64) -> Value {
         match self.entries.get(&id) {
-            Some(values) => values[self.field?].or(self.per_key.map(|_| u64::MAX)),
-            None => self.pending[&id].key_when_removed,
+            Some(values) => self.field.and_then(|at| values[at]).or(self.per_key.map(|_| u64::MAX)),
+            None => self
+                .pending
+                .get(&id)
+                .map_or_else(|| self.cancelled_runs[&id], |it| it.key_when_removed),
         }
+    }
+
+    fn lane(&self, id: u64) -> Lane {
+        (if self.has_priorities { self.levels[&id] } else { 0 }, self.key(id))
     }
 
     /// The first pending entry with the key of this one that the group has passed, if the key is taken.
     fn holder(&self, id: u64) -> Option<u64> {
         let key = self.key(id)?;
         let passed = self.pending.range(..=self.position).map(|(other, _)| *other);
-        let of_key = Vec::from_iter(passed.filter(|other| self.key(*other) == Some(key)));
+        let passed = BTreeSet::from_iter(passed.chain(self.cancelled_runs.keys().copied()));
+        let of_key =
+            Vec::from_iter(passed.into_iter().filter(|other| self.key(*other) == Some(key)));
         (of_key.len() >= self.per_key.unwrap_or(1)).then(|| of_key[0])
     }
 
     fn must_wait(&self, id: u64) -> bool {
-        let is_before = |other: &u64| self.key(*other) == self.key(id);
+        let is_before = |other: &u64| self.lane(*other) == self.lane(id);
         let has_earlier = self.key(id).is_some() && self.blocked.range(..id).any(is_before);
         has_earlier || self.holder(id).is_some()
     }
@@ -167,6 +188,7 @@ impl Model {
     }
 
     pub(super) fn force(&mut self, id: u64) {
+        self.reopen(id);
         self.blocked.remove(&id);
         let deliveries = self.pending.get(&id).map_or(1, |it| it.deliveries);
         self.pending.insert(id, Pending { deliveries, ..self.remembered(id) });
@@ -226,7 +248,7 @@ impl Model {
                 }
                 self.redeliver(id);
                 delivered.push(id);
-            } else if self.field.is_some() || self.pending_max.is_some() {
+            } else if self.has_keys() || self.pending_max.is_some() {
                 self.pending.remove(&id);
                 self.reasons.remove(&id);
             }
@@ -249,21 +271,25 @@ impl Model {
         self.pending.iter().filter(|(_, it)| it.is_in_line).map(|(id, _)| *id).collect()
     }
 
-    fn keys_in_line(&self) -> BTreeSet<Value> {
-        self.ready().into_iter().chain(self.retries_in_line()).map(|id| self.key(id)).collect()
+    fn keys_in_line(&self) -> BTreeSet<Lane> {
+        self.ready().into_iter().chain(self.retries_in_line()).map(|id| self.lane(id)).collect()
     }
 
-    /// No key may have two turns while another waits for one. In its turn a key delivers its first retry,
+    /// The highest level goes first. Within it, no key may have two turns while another waits for one. In its turn a key delivers its first retry,
     /// unless that yields to a new entry.
     fn next_in_turn(&mut self, actual: Option<&u64>) -> Option<u64> {
         for (id, _) in self.entries.range(self.position + 1..) {
             self.position = *id;
             self.pending.remove(id);
             self.reasons.remove(id);
-            self.blocked.insert(*id);
+            if !self.cancelled_ahead.remove(id) {
+                self.blocked.insert(*id);
+            }
         }
-        let line = self.keys_in_line();
-        let chosen = actual.map(|id| self.key(*id)).filter(|key| line.contains(key));
+        let mut line = self.keys_in_line();
+        let (highest, _) = *line.last()?;
+        line.retain(|(level, _)| *level == highest);
+        let chosen = actual.map(|id| self.lane(*id)).filter(|key| line.contains(key));
         let key = chosen.or(line.first().copied())?;
         self.overtaken_by.remove(&key);
         for other in line.into_iter().filter(|other| *other != key) {
@@ -272,8 +298,8 @@ impl Model {
                 "{key:?} overtakes {other:?}"
             );
         }
-        let new = self.ready().into_iter().find(|id| self.key(*id) == key);
-        match self.retries_in_line().into_iter().find(|id| self.key(*id) == key) {
+        let new = self.ready().into_iter().find(|id| self.lane(*id) == key);
+        match self.retries_in_line().into_iter().find(|id| self.lane(*id) == key) {
             Some(retry) if new.is_none() || !self.pending.get_mut(&retry)?.yields() => Some(retry),
             Some(_) | None => self.blocked.take(&new?),
         }
@@ -296,9 +322,12 @@ impl Model {
     }
 
     pub(super) fn backlog(&self) -> usize {
-        self.entries.keys().filter(|id| **id > self.position).count()
+        self.lag() + self.counted_pending()
+    }
+
+    pub(super) fn lag(&self) -> usize {
+        self.entries.range(self.position + 1..).count() - self.cancelled_ahead.len()
             + self.blocked.len()
-            + self.counted_pending()
     }
 
     fn next_new(&mut self) -> Option<u64> {
@@ -309,6 +338,9 @@ impl Model {
             let id = *self.entries.range(self.position + 1..).next()?.0;
             let must_wait = self.must_wait(id);
             self.position = id;
+            if self.cancelled_ahead.remove(&id) {
+                continue;
+            }
             if !must_wait {
                 return Some(id);
             }
@@ -317,10 +349,20 @@ impl Model {
         }
     }
 
-    pub(super) fn set_field(&mut self, field: Option<usize>, per_key: Option<usize>) {
-        let was_fair = std::mem::replace(&mut self.per_key, per_key).is_some();
-        if std::mem::replace(&mut self.field, field) != field || was_fair != per_key.is_some() {
+    pub(super) fn set_fields(
+        &mut self,
+        field: Option<usize>,
+        per_key: Option<usize>,
+        has_priorities: bool,
+    ) {
+        let sorting = |it: &Self| (it.field, it.per_key.is_some(), it.has_priorities);
+        let before = sorting(self);
+        self.field = field;
+        self.per_key = per_key.or(has_priorities.then_some(usize::MAX));
+        self.has_priorities = has_priorities;
+        if sorting(self) != before {
             self.overtaken_by.clear();
+            self.cancelled_runs.clear();
             self.pending.values_mut().for_each(Pending::forget_key);
         }
     }
@@ -330,15 +372,18 @@ impl Model {
         if skips_blocked && position > self.position {
             self.blocked.clear();
         }
-        self.position = position;
+        let is_forward = position > std::mem::replace(&mut self.position, position);
+        self.cancelled_ahead.retain(|id| is_forward && *id > position);
+        self.cancelled_runs.retain(|id, _| *id <= position);
         self.blocked.retain(|id| *id <= position);
         self.pending.range_mut(position + 1..).for_each(|(_, it)| it.forget_key());
     }
 
     pub(super) fn redrive(&mut self, id: u64, now_ms: u64) {
         // The group learns the key only at its next read.
-        self.overtaken_by.remove(&self.key(id));
-        if self.field.is_some() && id <= self.position && !self.pending.contains_key(&id) {
+        self.overtaken_by.remove(&self.lane(id));
+        self.reopen(id);
+        if self.has_keys() && id <= self.position && !self.pending.contains_key(&id) {
             self.blocked.insert(id);
         } else {
             self.blocked.remove(&id);
@@ -348,21 +393,27 @@ impl Model {
 
     /// Whether the group has yet to read or to acknowledge an entry.
     pub(super) fn needs(&self, id: u64) -> bool {
-        id > self.position || self.blocked.contains(&id) || self.pending.contains_key(&id)
+        id > self.position
+            || self.blocked.contains(&id)
+            || self.pending.contains_key(&id)
+            || self.cancelled_runs.contains_key(&id)
     }
 
     pub(super) fn remove(&mut self, id: u64) {
+        let lane = self.lane(id);
         let key = self.key(id).filter(|_| id <= self.position);
+        let is_in_order = self.keeps_order();
         match self.pending.get_mut(&id) {
             Some(pending) => {
-                let is_in_work = pending.due_ms.is_none() && self.per_key.is_none_or(|it| it == 1);
+                let is_in_work = pending.due_ms.is_none() && is_in_order;
                 let frees_key = self.rules.has(Behaviour::RemovedEntriesFreeBounds) && !is_in_work;
                 pending.key_when_removed = key.filter(|_| !frees_key);
                 // A key that was in the line only for this retry leaves it, and rejoins at its end.
                 if std::mem::take(&mut pending.is_in_line) {
-                    self.overtaken_by.remove(&key);
+                    self.overtaken_by.remove(&lane);
                 }
             }
+            None if self.cancelled_ahead.remove(&id) => {}
             None => self.lost_count += usize::from(self.blocked.remove(&id) || id > self.position),
         }
         self.entries.remove(&id);
@@ -383,6 +434,67 @@ impl Model {
     pub(super) fn lost_count(&self) -> usize {
         let first = self.entries.keys().next().copied().unwrap_or(u64::MAX);
         self.lost_count + self.pending.range(..first).count()
+    }
+
+    fn has_keys(&self) -> bool {
+        self.field.is_some() || self.has_priorities
+    }
+
+    fn keeps_order(&self) -> bool {
+        self.per_key.is_none_or(|it| it == 1)
+    }
+
+    fn reopen(&mut self, id: u64) {
+        self.cancelled_ahead.remove(&id);
+        self.cancelled_runs.remove(&id);
+    }
+
+    pub(super) fn keep_outcomes(&mut self, keep_ms: Option<u64>) {
+        self.keep_outcomes_ms = keep_ms;
+        self.outcomes.retain(|_, _| keep_ms.is_some());
+    }
+
+    pub(super) fn end(&mut self, id: u64, how: &'static str, now_ms: u64) {
+        self.outcomes.extend(self.keep_outcomes_ms.map(|_| (id, (how, now_ms))));
+    }
+
+    pub(super) fn state(&self, id: u64, now_ms: u64) -> &'static str {
+        let exists = self.entries.contains_key(&id);
+        match self.pending.get(&id) {
+            Some(pending) if pending.due_ms.is_none() => "running",
+            Some(_) if exists && id <= self.position => "retrying",
+            _ if self.cancelled_ahead.contains(&id) || self.cancelled_runs.contains_key(&id) => {
+                "cancelled"
+            }
+            _ if exists && id > self.position || self.blocked.contains(&id) => "waiting",
+            _ => match self.outcomes.get(&id).zip(self.keep_outcomes_ms) {
+                Some(((how, at_ms), keep_ms)) if at_ms + keep_ms > now_ms => how,
+                _ => "unknown",
+            },
+        }
+    }
+
+    /// Returns the state that it finds.
+    pub(super) fn cancel(&mut self, id: u64, now_ms: u64) -> &'static str {
+        let found = self.state(id, now_ms);
+        if !["waiting", "running", "retrying"].contains(&found) {
+            return found;
+        }
+        if id > self.position {
+            self.cancelled_ahead.extend(self.entries.contains_key(&id).then_some(id));
+        } else if found == "running" && self.keeps_order() && self.key(id).is_some() {
+            self.cancelled_runs.insert(id, self.key(id));
+        }
+        self.pending.remove(&id);
+        self.blocked.remove(&id);
+        self.end(id, "cancelled", now_ms);
+        found
+    }
+
+    /// The number of blocked entries at each level, the highest first.
+    pub(super) fn blocked_by_level(&self) -> Vec<u64> {
+        let at = |level| self.blocked.iter().filter(|id| self.levels[id] == level).count() as u64;
+        (1..=5).rev().filter(|_| self.has_priorities).map(at).collect()
     }
 
     /// For each blocking entry, how many wait behind it.

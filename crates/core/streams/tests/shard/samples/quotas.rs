@@ -30,7 +30,8 @@ pub(super) fn commands() -> Vec<Command> {
         "xcronsdue s @daily",
     ];
     let keeping = |kept| {
-        let is_named = |option: PolicyOption| option.row().feature != kept;
+        let is_named =
+            |option: PolicyOption| ![kept, Feature::Jobs].contains(&option.row().feature);
         let patch = PolicyPatch::of(&Policy::default(), is_named).into();
         Command::Group(GroupCommand::UpdatePolicy { key: "s".into(), group: "g".into(), patch })
     };

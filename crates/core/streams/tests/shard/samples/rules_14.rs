@@ -15,7 +15,9 @@ use streams::{NoBlocks, Rules, State, Texts};
 use crate::script::command;
 
 pub(super) fn commands() -> Vec<Command> {
-    let all_names = Vec::from_iter(PolicyOption::ALL.iter().map(|it| it.row().name)).join(",");
+    let rows = PolicyOption::ALL.iter().map(|it| it.row());
+    let known = rows.filter(|row| row.feature.since() <= base::Feature::PolicyPatches.since());
+    let all_names = Vec::from_iter(known.map(|row| row.name)).join(",");
     let patch = format!("xgroup patch s g {all_names} ackwait 5 backoff 1,2 protect fairby k");
     // With every combination of the flags that say which options follow.
     let lone_dead_letters = (0..8).map(|flags| {

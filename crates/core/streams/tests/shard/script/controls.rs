@@ -70,5 +70,9 @@ pub(super) fn shown_holds(holds: &Holds) -> String {
         .as_ref()
         .map(|all| format!(" largest {}", list(all, size)))
         .unwrap_or_default();
-    format!("pause {:?} blocked {} {keys}{largest}", holds.pause, holds.blocked_count)
+    let levels = match &holds.blocked_by_level[..] {
+        [] => String::new(),
+        counts => format!(" levels {counts:?}"),
+    };
+    format!("pause {:?} blocked {} {keys}{largest}{levels}", holds.pause, holds.blocked_count)
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use streams::command::{Command, DeliveryCommand, GroupCommand, SettlementCommand};
 use streams::delivery::{Action, Fetch, Token};
+use streams::jobs::JobResult;
 use streams::policy::RedriveRange;
 use streams::reply::{Entry, Reply};
 
@@ -45,6 +46,7 @@ impl Words {
         let token = (!self.is_empty()).then(|| Token { id: self.id(), number: self.number() })?;
         let action = match self.word().as_str() {
             "ack" => Action::Ack,
+            "complete" => Action::Complete(JobResult::of(self.bytes())),
             "retry" => {
                 Action::Retry { delay_ms: self.after("after", Self::number), reason: self.reason() }
             }

@@ -4,15 +4,18 @@ use base::EntryId;
 use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::{CallFailure, Code};
+use port_common::group::GroupCall;
 use port_common::limits::ITEMS_MAX;
 use port_common::policy::complete;
 use port_common::rights::Operation;
 use streams::command::{Command, GroupCommand, GroupStart, Nack, NackMode, SettlementCommand};
 use streams::controls::Pause;
+use streams::jobs::JobState;
 use streams::policy::Policy;
 
 use super::change::{Change, Next, backend_for};
 use super::form;
+use super::outcome::{self, Tally};
 use super::question::{self, Question};
 use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
@@ -88,6 +91,9 @@ fn policy_question(group: &[u8], old: &Policy, new: &Policy) -> Option<Question>
     }
     if old.rate().is_some() && new.rate().is_none() {
         losses.push("Entries are then delivered at any rate.");
+    }
+    if old.keep_outcomes_ms.is_some() && new.keep_outcomes_ms.is_none() {
+        losses.push("The outcomes of its jobs are then removed.");
     }
     let verb = if *new == Policy::default() { "Remove" } else { "Change" };
     let text = format!("{verb} the policy of {name}? {}", losses.join(" "));
@@ -201,4 +207,24 @@ pub(super) fn acknowledge(visit: &Visit<'_>) -> Result<Change, CallFailure> {
         command: Command::Settlement(SettlementCommand::Ack { key, group, ids }),
         done: Done::Acknowledged,
     })
+}
+
+pub(super) async fn cancel_job(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+    let key = visit.name("key")?;
+    let group = visit.name("group")?;
+    let id = visit.selected()?[0];
+    let back = Link::entry(&key, id);
+    let question =
+        format!("Cancel the job {id}? No consumer of {} gets it again.", names::short(&group));
+    let backend = visit.client.doing(Operation::CancelJob)?;
+    backend.permit.check_keys([&key].into_iter())?;
+    if let Some(page) = Question::new(question).page(visit, &back) {
+        return Ok(Next::Show(page));
+    }
+    let found =
+        GroupCall { backend, key, group, deadline: None }.cancel(id, b"").await?.states.pop();
+    let is_running = matches!(found, Some(JobState::Running { .. }));
+    let done = if is_running { Done::CancelledRunning } else { Done::Cancelled };
+    let count = found.is_some_and(|it| it.is_open()).into();
+    Ok(Next::GoTo(outcome::link(back, done, Tally::changed(count))))
 }

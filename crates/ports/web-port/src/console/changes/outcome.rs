@@ -79,6 +79,11 @@ pub(super) fn sentence(params: &Params) -> Option<String> {
         }
         Done::Requeued => format!("Requeued {entries}."),
         Done::Acknowledged => format!("Acknowledged {entries}."),
+        Done::Cancelled if count == 0 => "The job had ended already.".to_owned(),
+        Done::Cancelled => "Cancelled the job.".to_owned(),
+        Done::CancelledRunning => {
+            "Cancelled the job. A worker had begun it, so its work may still happen.".to_owned()
+        }
         Done::Redriven if kept > 0 => {
             let kept = units::count(kept);
             format!("Redrove {entries}. Left {kept}, whose entry or group no longer exists.")

@@ -28,7 +28,7 @@ impl Question {
     }
 
     /// Renders the confirmation page; `None` if the submitted form is already confirmed.
-    pub(super) fn page(&self, visit: &Visit<'_>, cancel: &Link) -> Option<Page> {
+    pub(super) fn page(&self, visit: &Visit<'_>, back: &Link) -> Option<Page> {
         if visit.params.is_checked("confirmed") {
             return None;
         }
@@ -38,7 +38,7 @@ impl Question {
                 (parts::hidden(&self.repeated_form(visit)))
                 div.actions {
                     button.danger { "Confirm" }
-                    a.button href=(cancel) { "Cancel" }
+                    a.button href=(back) { "Go back" }
                 }
             }
         };

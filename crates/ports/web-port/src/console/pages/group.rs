@@ -75,6 +75,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
             (parts::card("trend", "Trend of the lag", group.trend()))
             (parts::card("consumers", "Consumers", or_reason(consumers)?))
         }
+        (holds::levels_card(&group.status, &group.holds))
         (holds::card(visit, &group.key, &group.status, &group.holds))
         (parts::card("pending", "Pending entries", or_reason(pending)?))
     };

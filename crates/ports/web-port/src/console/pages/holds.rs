@@ -10,6 +10,7 @@ use port_common::rights::Operation;
 use streams::Texts;
 use streams::controls::{BlockingKey, Holds, KeyBacklog, Pause};
 use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX};
+use streams::priority::Level;
 use streams::reply::GroupStatus;
 
 use crate::console::view::link::Link;
@@ -22,6 +23,8 @@ const COLUMNS: [Column; 3] =
 
 const LARGEST_COLUMNS: [Column; 3] =
     [Column::text("Key"), Column::number("Blocked entries"), Column::number("Pending entries")];
+
+const LEVEL_COLUMNS: [Column; 2] = [Column::text("Level"), Column::number("Waiting entries")];
 
 /// Whether an entry waits behind a pending entry with the same ordering key. Applies to an entry that
 /// the group has read past and that is not pending.
@@ -157,6 +160,19 @@ pub(super) fn card(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &H
         }
         (parts::card("blocking", "Keys with the most blocked entries", body))
     }
+}
+
+/// Renders how many entries wait at each level. Empty for a group without PRIORITYBY.
+pub(super) fn levels_card(group: &GroupStatus, holds: &Holds) -> Markup {
+    let row = |(level, count): (&Level, &u64)| {
+        html! { td { (level.number()) } td.number { (units::count(*count)) } }
+    };
+    let unseen = super::group::lag(group).saturating_sub(holds.blocked_count);
+    let body = html! {
+        (table(&LEVEL_COLUMNS, Level::ALL.iter().zip(&holds.blocked_by_level).map(row)))
+        @if unseen > 0 { p.muted { "The group has yet to look at " (units::entries(unseen)) "." } }
+    };
+    html! { @if !holds.blocked_by_level.is_empty() { (parts::card("levels", "Priorities", body)) } }
 }
 
 fn largest_row(field: &[u8], backlog: &KeyBacklog) -> Markup {

@@ -34,6 +34,12 @@ fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
         PolicyOption::RateDeliveries => ("Rate limit: deliveries", "no limit"),
         PolicyOption::RateWindow => ("Rate limit: time window", "none, or 1s"),
         PolicyOption::MaxBacklog => ("Refuse appends at this backlog (MAXBACKLOG)", "no limit"),
+        PolicyOption::PriorityBy => {
+            ("Deliver by the level in this field (PRIORITYBY)", "none, or priority")
+        }
+        PolicyOption::KeepOutcomes => {
+            ("Keep the outcomes of jobs for (KEEPOUTCOMES)", "none, or 1h")
+        }
     };
     (label, example.to_owned())
 }

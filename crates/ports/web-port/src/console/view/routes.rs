@@ -81,6 +81,7 @@ worded! {
         DeleteConsumer = "dismiss",
         Requeue = "requeue",
         Acknowledge = "acknowledge",
+        CancelJob = "cancel",
         SetDefaults = "defaults",
         DeleteDefaults = "delete-defaults",
         Drain = "drain",
@@ -97,6 +98,9 @@ worded! {
         Removed = "removed",
         Requeued = "requeued",
         Acknowledged = "acknowledged",
+        Cancelled = "cancelled",
+        /// A job was cancelled while a worker had it.
+        CancelledRunning = "cancelled-running",
         Redriven = "redriven",
         Created = "created",
         Saved = "saved",

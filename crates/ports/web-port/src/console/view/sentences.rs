@@ -99,6 +99,8 @@ pub(crate) fn policy(policy: Option<&Policy>) -> String {
             format!("at most {} in {window}", deliveries_text(rate.deliveries))
         }),
         count(policy.backlog_max).map(|max| format!("a backlog of at most {max}")),
+        policy.priority_by.as_ref().map(|field| format!("priority by {}", names::short(field))),
+        policy.keep_outcomes_ms.map(|ms| format!("outcomes kept for {}", units::exact_span(ms))),
     ];
     Vec::from_iter(rules.into_iter().flatten()).join(" · ")
 }

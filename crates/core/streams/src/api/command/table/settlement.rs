@@ -1,6 +1,9 @@
 //! The rows of the commands that end, extend or undo the delivery of entries.
 
+use std::slice;
+
 use base::Feature;
+use bytes::Bytes;
 
 use crate::api::command::costs::{Adds, Reads, Work};
 use crate::api::command::properties::{Properties, Reach, Role, changes, grows};
@@ -21,6 +24,19 @@ impl SettlementCommand {
                 .with(group)
                 .changing(ids)
                 .reading(Reads::Entries(ids)),
+            Self::Complete { key, group, id, result } => changes(Feature::Jobs, One(key))
+                .in_role(Role::Acknowledgement)
+                .with(group)
+                .with_bytes(result.value().map_or(0, Bytes::len))
+                .changing(slice::from_ref(id))
+                .keeping_entries(),
+            Self::Cancel { key, group, id, reason } => changes(Feature::Jobs, One(key))
+                .with(group)
+                .with(reason)
+                .changing(slice::from_ref(id))
+                .reading(Reads::Entries(slice::from_ref(id)))
+                .adding(Adds::Cancelled(key))
+                .keeping_entries(),
             Self::Nack(nack) => changes(of_nack(nack), One(&nack.key))
                 .in_role(Role::MayAppend)
                 .with(&nack.group)
@@ -69,7 +85,9 @@ fn of_nack(nack: &Nack) -> Feature {
 }
 
 fn of_settlements(settlements: &[(Token, Action)]) -> Feature {
-    if settlements.iter().any(|(_, action)| action.is_extended()) {
+    if settlements.iter().any(|(_, action)| matches!(action, Action::Complete(_))) {
+        Feature::Jobs
+    } else if settlements.iter().any(|(_, action)| action.is_extended()) {
         Feature::Reasons
     } else {
         Feature::Tokens

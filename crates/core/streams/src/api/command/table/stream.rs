@@ -27,6 +27,7 @@ impl StreamCommand {
                 changes(Feature::Policies, One(key)).reading(Reads::Retained(retention, from))
             }
             Self::DeleteIdle { key } => changes(Feature::Defaults, One(key)),
+            Self::ExpireOutcomes { key } => changes(Feature::Jobs, One(key)).working(Work::InReply),
             Self::ExpireIds { key } => changes(Feature::RulesV15, One(key)).working(Work::InReply),
         }
     }

@@ -1,0 +1,64 @@
+//! The reply of XGROUP STATE and XGROUP CANCEL: a map with the job's `state`, and what is known in that state.
+
+use resp::Writer;
+use streams::jobs::{End, JobResult, JobState, JobStates, WaitsFor};
+
+use super::values::{bulk_or_null, id, number_or_null};
+
+/// Writes the first of the states. These commands name one job.
+pub(super) fn write(out: &mut Writer<'_>, jobs: &JobStates) {
+    let Some(state) = jobs.states.first() else { return out.null() };
+    let begin = |out: &mut Writer<'_>, details_count: usize| {
+        out.map(details_count + 2);
+        text(out, "state", state.name().as_bytes());
+    };
+    match state {
+        JobState::Waiting(cause) => {
+            begin(out, 2);
+            text(out, "waits-for", cause.name().as_bytes());
+            out.bulk("blocking-id");
+            match cause {
+                WaitsFor::Job(blocking) => id(out, *blocking),
+                _ => out.null(),
+            }
+        }
+        JobState::Running { consumer, deliveries } => {
+            begin(out, 2);
+            text(out, "consumer", consumer);
+            number_or_null(out, "deliveries", Some(*deliveries));
+        }
+        JobState::Retrying { deliveries, due_in_ms, reason } => {
+            begin(out, 3);
+            number_or_null(out, "deliveries", Some(*deliveries));
+            number_or_null(out, "due-in", Some(*due_in_ms));
+            text(out, "reason", reason);
+        }
+        JobState::Parked { reason } => {
+            begin(out, 1);
+            text(out, "reason", reason);
+        }
+        JobState::Ended { end: End::Done(result), ended_ms } => {
+            begin(out, 3);
+            number_or_null(out, "ended-at", *ended_ms);
+            out.bulk("result");
+            bulk_or_null(out, result.value());
+            flag(out, "result-dropped", *result == JobResult::Dropped);
+        }
+        JobState::Ended { end: End::Dead { reason } | End::Cancelled { reason }, ended_ms } => {
+            begin(out, 2);
+            number_or_null(out, "ended-at", *ended_ms);
+            text(out, "reason", reason);
+        }
+        JobState::Unknown => begin(out, 0),
+    }
+    flag(out, "keeps-outcomes", jobs.keeps_outcomes);
+}
+
+fn text(out: &mut Writer<'_>, name: &str, value: &[u8]) {
+    out.bulk(name);
+    out.bulk(value);
+}
+
+fn flag(out: &mut Writer<'_>, name: &str, is_set: bool) {
+    number_or_null(out, name, Some(is_set.into()));
+}

@@ -1,0 +1,87 @@
+//! Tells the state of one job. What the group has now comes before an outcome, which may be that of an earlier
+//! end: a redrive or a seek can reopen a job.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use super::group::Group;
+use super::pending::Pending;
+use crate::api::delivery::cut_reason;
+use crate::api::error::Fault;
+use crate::api::jobs::{End, JobState, WaitsFor};
+use crate::api::policy::Fate;
+use crate::api::rules::Rules;
+use crate::data::blocks::block::Blocks;
+use crate::data::stream::Stream;
+
+impl Stream {
+    /// Reads at most the block of the entry, and the page and the text of its outcome.
+    pub(crate) fn job_state(
+        &self,
+        blocks: &dyn Blocks,
+        group: &Group,
+        rules: Rules,
+        now_ms: u64,
+        id: EntryId,
+    ) -> Result<JobState, Fault> {
+        let is_ahead = id > group.meta.last_id;
+        if let Some(pending) = group.pending.get(&id) {
+            // A worker can still finish an entry that the stream has lost, but nobody gets it again.
+            let state = group.state_of_pending(rules, now_ms, id, pending);
+            if matches!(state, JobState::Running { .. })
+                || !is_ahead && self.still_contains(blocks, id)?
+            {
+                return Ok(state);
+            }
+        } else if group.is_cancelled(id) {
+            return Ok(match self.outcome(blocks, group, now_ms, id)? {
+                Some(kept @ JobState::Ended { end: End::Cancelled { .. }, .. }) => kept,
+                _ => {
+                    JobState::Ended { end: End::Cancelled { reason: Bytes::new() }, ended_ms: None }
+                }
+            });
+        } else if group.is_unfinished(id) {
+            return Ok(JobState::Waiting(group.waits_for(rules, now_ms, id)));
+        }
+        if is_ahead && self.contains(blocks, id)? {
+            return Ok(JobState::Waiting(group.waits_for(rules, now_ms, id)));
+        }
+        Ok(self.outcome(blocks, group, now_ms, id)?.unwrap_or(JobState::Unknown))
+    }
+}
+
+impl Group {
+    fn state_of_pending(
+        &self,
+        rules: Rules,
+        now_ms: u64,
+        id: EntryId,
+        pending: &Pending,
+    ) -> JobState {
+        let deliveries = pending.deliveries();
+        let reason = self.reason(id).cloned().unwrap_or_default();
+        let position = pending.position(id);
+        let deadlines = self.deadlines(rules).filter(|it| !it.is_held(position, now_ms));
+        match deadlines.and_then(|it| it.of(position)) {
+            Some((due_ms, Fate::DeliverAgain | Fate::DeliverLast)) => {
+                JobState::Retrying { deliveries, due_in_ms: due_ms.saturating_sub(now_ms), reason }
+            }
+            // After its last timeout, the owner can settle the job until that has become a dead letter.
+            Some((_, Fate::GiveUp)) | None if pending.is_owned() => {
+                JobState::Running { consumer: cut_reason(&self.owner_name(pending)), deliveries }
+            }
+            Some((_, Fate::GiveUp)) | None => JobState::Parked { reason },
+        }
+    }
+
+    fn waits_for(&self, rules: Rules, now_ms: u64, id: EntryId) -> WaitsFor {
+        match self.order.as_ref().and_then(|order| order.blocker_of(id)) {
+            _ if self.is_paused(now_ms) => WaitsFor::Resume,
+            Some(pending) => WaitsFor::Job(pending),
+            None if self.names.is_empty() => WaitsFor::Consumer,
+            None if self.is_held(now_ms) => WaitsFor::Rate,
+            None if self.room(rules, now_ms, 1) == 0 => WaitsFor::Place,
+            None => WaitsFor::Turn,
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! XGROUP STATE, and whether the tokens of deliveries are still valid.
+
+use base::EntryId;
+use bytes::Bytes;
+
+use super::pending::find;
+use crate::api::delivery::{Settled, Token};
+use crate::api::error::Refusal;
+use crate::api::jobs::JobStates;
+use crate::api::limits::JOB_STATES_BYTES;
+use crate::api::reply::Reply;
+use crate::commands::context::Outcome;
+use crate::data::blocks::block::Blocks;
+use crate::data::reading::budget::BlockBudget;
+use crate::shard::view::View;
+
+/// The states of the first `ids`: at least one, and as many as fit one reply and one read.
+pub(super) fn states(
+    view: View<'_>,
+    blocks: &dyn Blocks,
+    key: &Bytes,
+    name: &Bytes,
+    ids: &[EntryId],
+) -> Outcome {
+    let group = find(view, key, name)?;
+    let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
+    let mut budget = BlockBudget::default();
+    let mut texts_bytes = 0;
+    let mut states = Vec::new();
+    for &id in ids {
+        // The index alone tells about most entries that the group has passed.
+        let span = if id > group.meta.last_id { stream.locate(blocks, id)? } else { None };
+        if texts_bytes >= JOB_STATES_BYTES || span.is_some_and(|span| !budget.admit(&span)) {
+            break;
+        }
+        let state = stream.job_state(blocks, group, view.rules(), view.now_ms(), id)?;
+        texts_bytes += state.text_bytes();
+        states.push(state);
+    }
+    Ok(Reply::Jobs(JobStates { states, keeps_outcomes: group.meta.outcomes.is_some() }))
+}
+
+pub(super) fn tokens(view: View<'_>, key: &Bytes, name: &Bytes, tokens: &[Token]) -> Outcome {
+    let group = find(view, key, name)?;
+    let result =
+        |token: &Token| group.delivery(*token).map_or(Settled::NotYours, |_| Settled::Done);
+    Ok(Reply::Settled(tokens.iter().map(result).collect()))
+}
