@@ -8,6 +8,7 @@ mod group_commands;
 mod groups;
 mod grpc;
 mod import;
+mod jobs;
 mod log;
 mod payloads;
 mod pubsub;

@@ -23,6 +23,9 @@ pub(crate) enum Command {
     Pending(Pending),
     Requeue(Requeue),
     Redrive(Redrive),
+    State(State),
+    Wait(Wait),
+    Cancel(Cancel),
 }
 
 /// The group that a command is about.
@@ -168,6 +171,16 @@ pub(crate) struct PolicyChanges {
     /// Refuse appends while this many entries are unread or pending; 0 is no limit.
     #[arg(long, value_name = "ENTRIES")]
     pub(crate) max_backlog: Option<u64>,
+    /// Deliver by the level in this field: 5 first, 1 last, and 3 by default.
+    #[arg(long, value_name = "FIELD", conflicts_with = "order_by")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) priority_by: Option<String>,
+    /// Remove --priority-by.
+    #[arg(long, conflicts_with = "priority_by")]
+    pub(crate) no_priority_by: bool,
+    /// Remember for this long how each job has ended, such as 1h; 0 removes all outcomes.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) keep_outcomes: Option<Duration>,
 }
 
 /// Stop the deliveries of a group. Its workers find nothing, and can finish what they have.
@@ -265,6 +278,54 @@ pub(crate) struct Redrive {
     /// Append entries anew that no longer exist. All groups of the stream then get them.
     #[arg(long)]
     pub(crate) add_missing: bool,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Show the state of jobs: waiting, running, retrying, parked, done, dead, cancelled or unknown.
+///
+/// Without --keep-outcomes in the policy, a job that has ended is unknown.
+#[derive(Args, Debug)]
+pub(crate) struct State {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// Ids of entries.
+    #[arg(value_name = "ID", required = true)]
+    pub(crate) ids: Vec<EntryId>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Wait until a job has ended, and show its outcome. The exit code is 0 only if it is done.
+///
+/// The policy needs --keep-outcomes. --for limits the wait, and --timeout only each request to the cluster.
+#[derive(Args, Debug)]
+pub(crate) struct Wait {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// The id of an entry.
+    #[arg(value_name = "ID")]
+    pub(crate) id: EntryId,
+    /// Give up after this time, such as 30s [default: never].
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    pub(crate) duration: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Cancel jobs, and show the state in which each was. Other groups still get their entries.
+///
+/// The exit code is 1 if a job is unknown.
+#[derive(Args, Debug)]
+pub(crate) struct Cancel {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// Ids of entries.
+    #[arg(value_name = "ID", required = true)]
+    pub(crate) ids: Vec<EntryId>,
+    /// Why; a group with --keep-outcomes keeps this.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) reason: Option<String>,
     #[command(flatten)]
     pub(crate) common: Common,
 }

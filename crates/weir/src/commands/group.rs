@@ -1,13 +1,15 @@
-//! `weir group`: creates, lists, moves and deletes groups, sets policies, pauses, requeues and redrives.
+//! `weir group`: creates, lists, moves and deletes groups, sets policies, pauses, requeues and redrives, and
+//! handles single jobs.
 
 mod holds;
+mod jobs;
 mod rows;
 mod seek;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use weir_client::{
-    Client, ConsumerGroup, Controls, Error, Policy, Position, Quotas, Redriven, limits,
+    Client, ConsumerGroup, Controls, Error, JobOptions, Policy, Position, Quotas, Redriven, limits,
 };
 
 use super::cluster::with_client;
@@ -45,6 +47,11 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         Command::Redrive(args) => {
             with_group(&args.common, &args.names, async |it| redrive(it, args).await)
         }
+        Command::State(args) => {
+            with_group(&args.common, &args.names, async |it| jobs::state(it, args).await)
+        }
+        Command::Wait(args) => jobs::wait(args),
+        Command::Cancel(args) => jobs::cancel(args),
         Command::Pending(args) => with_group(&args.common, &args.names, async |group| {
             let cli::Filter { consumer, idle } = &args.filter;
             let pending = group.pending(consumer.clone(), idle.unwrap_or_default());
@@ -131,6 +138,7 @@ fn changed(mut policy: Policy, group: &ConsumerGroup, changes: &cli::PolicyChang
     policy.protect = changes.protect.unwrap_or(policy.protect);
     policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
     policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
+    policy.job_options = changed_job_options(policy.job_options.unwrap_or_default(), changes);
     policy.dead_letter = changed_dead_letter(policy.dead_letter, group, changes);
     policy
 }
@@ -176,6 +184,16 @@ fn changed_quotas(before: Quotas, changes: &cli::PolicyChanges) -> Option<Quotas
     quotas.rate = changes.rate.or(quotas.rate).filter(|(count, _)| *count > 0);
     quotas.backlog_max = changes.max_backlog.or(quotas.backlog_max).filter(|max| *max > 0);
     (quotas != before).then_some(quotas)
+}
+
+/// As [`changed_quotas`], for the options of jobs.
+fn changed_job_options(before: JobOptions, changes: &cli::PolicyChanges) -> Option<JobOptions> {
+    let mut options = before.clone();
+    let kept_field = options.priority_by.filter(|_| !changes.no_priority_by);
+    options.priority_by = changes.priority_by.clone().map(Bytes::from).or(kept_field);
+    options.keep_outcomes =
+        changes.keep_outcomes.or(options.keep_outcomes).filter(|it| !it.is_zero());
+    (options != before).then_some(options)
 }
 
 async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error> {

@@ -36,6 +36,7 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
         backlog_full,
         largest_keys,
         no_worker,
+        blocked_by_level,
         ..
     } = group.holds(args.limit).await?;
     let quotas = status.policy.as_ref().and_then(|it| it.quotas.clone()).unwrap_or_default();
@@ -52,6 +53,7 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
         line["backlog_full"] = backlog_full.into();
         line["largest_keys"] = largest_keys.iter().map(Row::json).collect();
         line["no_worker"] = no_worker.into();
+        line["blocked_by_level"] = blocked_by_level.into();
         out::print(line);
         return Ok(());
     }
@@ -67,6 +69,7 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
         );
     }
     out::print(format!("blocked: {blocked_count}"));
+    print_levels(&blocked_by_level, status.lag);
     if quotas.fair_by.is_some() {
         out::print(format!("keys in line: {keys_in_line}"));
     }
@@ -89,6 +92,16 @@ pub(super) async fn show(group: ConsumerGroup, args: &cli::Holds) -> Result<(), 
         listing::print_rows(&largest_keys, false);
     }
     Ok(())
+}
+
+fn print_levels(counts: &[u64], lag: u64) {
+    for (level, count) in (1..=counts.len()).rev().zip(counts) {
+        out::print(format!("at level {level}: {count}"));
+    }
+    let unseen_count = lag.saturating_sub(counts.iter().sum());
+    if !counts.is_empty() && unseen_count > 0 {
+        out::print(format!("at a level that the next reads will find out: {unseen_count}"));
+    }
 }
 
 fn print_pause(pause: Option<Pause>, json: bool) {

@@ -37,6 +37,7 @@ impl Row for (Bytes, GroupStatus) {
         let is_ordered = controls.is_some_and(|controls| controls.order_by.is_some());
         let is_fair =
             policy.and_then(|it| it.quotas.as_ref()).is_some_and(|it| it.fair_by.is_some());
+        let has_levels = !group.holds.blocked_by_level.is_empty();
         let pending = match controls.and_then(|controls| controls.pending_max) {
             Some(max) if group.holds.pending_full.unwrap_or(group.pending_count >= max) => {
                 format!("{} (full)", group.pending_count)
@@ -63,7 +64,7 @@ impl Row for (Bytes, GroupStatus) {
             or_dash(policy.and_then(|policy| policy.ack_wait).map(duration)),
             group.last_delivered_id.to_string(),
             or_dash((policy.is_some() || group.lost_count > 0).then_some(group.lost_count)),
-            or_dash((is_ordered || is_fair).then_some(group.holds.blocked_count)),
+            or_dash((is_ordered || is_fair || has_levels).then_some(group.holds.blocked_count)),
             or_dash(group.holds.pause.map(pause_text)),
         ]
     }
@@ -108,6 +109,8 @@ impl Row for Policy {
         "per key",
         "rate",
         "max backlog",
+        "priority by",
+        "keep outcomes",
     ];
     const EMPTY: &str = "no policy";
 
@@ -115,6 +118,7 @@ impl Row for Policy {
         let backoff: Vec<String> = self.backoff.iter().copied().map(duration).collect();
         let controls = self.controls.clone().unwrap_or_default();
         let quotas = self.quotas.clone().unwrap_or_default();
+        let job_options = self.job_options.clone().unwrap_or_default();
         let jitter = controls.jitter_percent;
         vec![
             or_dash(self.ack_wait.map(duration)),
@@ -129,12 +133,15 @@ impl Row for Policy {
             or_dash(quotas.per_key),
             or_dash(quotas.rate.map(rate_text)),
             or_dash(quotas.backlog_max),
+            or_dash(job_options.priority_by.map(|field| word(&field))),
+            or_dash(job_options.keep_outcomes.map(duration)),
         ]
     }
 
     fn json(&self) -> Value {
         let controls = self.controls.clone().unwrap_or_default();
         let quotas = self.quotas.clone().unwrap_or_default();
+        let job_options = self.job_options.clone().unwrap_or_default();
         json!({
             "ack_wait_ms": self.ack_wait.map(ms),
             "backoff_ms": self.backoff.iter().copied().map(ms).collect::<Vec<_>>(),
@@ -149,6 +156,8 @@ impl Row for Policy {
             "rate_deliveries": quotas.rate.map(|(count, _)| count),
             "rate_window_ms": quotas.rate.map(|(_, window)| ms(window)),
             "backlog_max": quotas.backlog_max,
+            "priority_by": job_options.priority_by.as_ref().map(Text),
+            "keep_outcomes_ms": job_options.keep_outcomes.map(ms),
         })
     }
 }
