@@ -9,6 +9,8 @@ from ._errors import (
     Conflict,
     Error,
     InvalidPayload,
+    JobFailed,
+    NoOutcome,
     PositionLost,
     Trimmed,
     Unavailable,
@@ -17,6 +19,7 @@ from ._errors import (
 from ._group import Group
 from ._group_calls import Depth, Redriven
 from ._job import Job, Reject, Retry, Snooze, TypedJob
+from ._job_state import JobState
 from ._reading import Entries
 from ._settings import Tls
 from ._stream import Stream
@@ -34,6 +37,9 @@ __all__ = [
     "Group",
     "InvalidPayload",
     "Job",
+    "JobFailed",
+    "JobState",
+    "NoOutcome",
     "PositionLost",
     "Redriven",
     "Reject",

@@ -119,6 +119,9 @@ class Consumer:
                     if runs:
                         self._state.accept(runs)
                         self._changed.notify_all()
+                    if response.revoked_tokens:
+                        self._state.revoke(response.revoked_tokens)
+                        self._changed.notify_all()
                     if call.is_done:
                         break
         except grpc.RpcError as failure:

@@ -92,6 +92,13 @@ def id_message(text: str) -> types_pb2.EntryId:
         raise ValueError(f"{text!r} is no entry id, such as '0' or '1700000000000-0'") from None
 
 
+def job_id_message(text: str) -> types_pb2.EntryId:
+    """Refuses half an id, which would name the first job of its millisecond."""
+    if not (isinstance(text, str) and "-" in text):
+        raise ValueError(f"{text!r} is no id of a job; pass the whole text that `append` has returned, such as '1700000000000-0'")
+    return id_message(text)
+
+
 def id_before(message: types_pb2.EntryId) -> types_pb2.EntryId:
     """The greatest smaller id. 0-0 stays, since no entry has it."""
     if message.seq:
@@ -136,6 +143,8 @@ def bytes_of(name: str, value: object) -> bytes:
 def ms(time: Seconds) -> int:
     """Whole milliseconds. A tiny time gives 1, since 0 often means no limit."""
     seconds = time.total_seconds() if isinstance(time, timedelta) else time
+    if isinstance(seconds, str):
+        raise TypeError(f"{time!r} is no span of time; give a number of seconds, or a timedelta")
     if not 0 <= seconds < math.inf:
         raise ValueError(f"{time!r} is no span of time")
     return max(round(seconds * 1000), int(seconds > 0))

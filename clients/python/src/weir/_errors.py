@@ -82,6 +82,20 @@ class Trimmed(Error):
         return self.metadata["trimmed_id"]
 
 
+class NoOutcome(Error):
+    """A job has no outcome: it is unknown or has not ended, or its group keeps no outcomes."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, grpc.StatusCode.FAILED_PRECONDITION, "NO_OUTCOME")
+
+
+class JobFailed(Error):
+    """A job has no result, because it is dead or was cancelled."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, grpc.StatusCode.FAILED_PRECONDITION, "JOB_FAILED")
+
+
 class InvalidPayload(ValueError):
     """Data for a typed stream would not read back equal, or an entry doesn't fit the type."""
 

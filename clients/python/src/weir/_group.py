@@ -2,8 +2,9 @@
 
 from typing import Self, Unpack
 
-from ._entry import Seconds
+from ._entry import Seconds, ms
 from ._group_calls import Depth, GroupCalls, JobType, Redriven
+from ._job_state import JobState
 from ._policy import Options
 from ._transport import Transport
 from ._worker import Worker
@@ -35,6 +36,24 @@ class Group(GroupCalls[Transport, Worker, JobType]):
     def depth(self) -> Depth:
         """Counts the jobs that wait, the pending ones and the dead letters."""
         return self._transport.run(self._depth())
+
+    def state(self, job_id: str) -> JobState:
+        """The state of a job. Without `keep_outcomes`, one that has ended is `unknown`."""
+        return self._transport.run(self._state(job_id))
+
+    def wait(self, job_id: str, *, timeout: Seconds | None = None) -> JobState:
+        """Waits until a job is done, dead or cancelled, through any outage of the cluster. All waits share their calls.
+
+        Raises `TimeoutError` after `timeout`, and `NoOutcome` if the job is unknown or the group lacks `keep_outcomes`.
+        """
+        return self._transport.waits.wait((self.stream, self.name), job_id, None if timeout is None else ms(timeout) / 1000)
+
+    def cancel(self, job_id: str, *, reason: str = "") -> JobState:
+        """Ends a job unless it has ended, and returns the state in which it was. After `running`, the work may still happen.
+
+        If a node fails meanwhile, the call is repeated, and may find that it has already cancelled the job.
+        """
+        return self._transport.run(self._cancel(job_id, reason))
 
     def redrive(self, *, add_missing: bool = False) -> Redriven:
         """Gives all its dead letters back to the group.

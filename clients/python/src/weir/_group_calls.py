@@ -7,12 +7,14 @@ from typing import Any, Generic, NamedTuple
 
 from typing_extensions import TypeVar
 
-from ._entry import Seconds, ms
+from ._entry import Seconds, job_id_message, ms
 from ._errors import Error
 from ._job import Job
+from ._job_state import JobState, state_of
 from ._nodes import Call, Calls, log
 from ._policy import Options, patch_of, policy_of
 from ._tracing import Tracing
+from ._waits import read_jobs
 from ._worker_plan import WorkerPlan
 from .v1 import groups_pb2
 
@@ -71,7 +73,8 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         """A worker that calls `handler` with a list of jobs, once it has `size` of them or the first has waited `max_wait`.
 
         The handler's outcome counts for all of them. After a failure each comes again alone, so a bad one fails only itself.
-        While the handler keeps failing, it gets single jobs, with pauses of up to 5 s.
+        While the handler keeps failing, it gets single jobs, with pauses of up to 5 s. To give the jobs results, return a list
+        with one for each.
         """
         if size < 1:
             raise ValueError("size must be at least 1")
@@ -131,6 +134,14 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         group = yield Call(lambda node: node.groups.GetGroup, request, repeatable=True)
         dead = group.own_dead_letters_count if group.HasField("own_dead_letters_count") else group.dead_letters_count
         return Depth(group.lag, group.pending_count, dead)
+
+    def _state(self, job_id: str) -> Calls[JobState]:
+        [job] = yield from read_jobs((self.stream, self.name), [job_id_message(job_id)])
+        return state_of(job)
+
+    def _cancel(self, job_id: str, reason: str) -> Calls[JobState]:
+        request = groups_pb2.CancelJobRequest(stream=self.stream, group=self.name, id=job_id_message(job_id), reason=str(reason))
+        return state_of((yield Call(lambda node: node.groups.CancelJob, request, repeatable=True)))
 
     def _redrive(self, add_missing: bool) -> Calls[Redriven]:
         request = groups_pb2.RedriveRequest(stream=self.stream, group=self.name, all=True, add_missing=add_missing)

@@ -36,7 +36,7 @@ class Job(Entry):
     deliveries: int = 1
     """The delivery count: 1 the first time."""
     lost: threading.Event = field(default=_LAZY, repr=False, compare=False)
-    """Set when the entry is no longer this worker's. Stop then: the handler's outcome has no effect."""
+    """Set when the entry is no longer this worker's, as after a cancellation. Stop then: the handler's outcome has no effect."""
 
     def __post_init__(self) -> None:
         # Without a value of its own, the attribute is read through the class, and so through `_LazyEvent`.

@@ -22,6 +22,8 @@ class Options(TypedDict, total=False):
     per_key: int
     rate: tuple[int, Seconds]
     max_backlog: int
+    priority_by: str
+    keep_outcomes: Seconds
 
 
 # The options whose fields in the messages have other names.
@@ -33,12 +35,15 @@ _FIELDS = {
     "max_pending": ["pending_max"],
     "rate": ["rate_deliveries", "rate_window_ms"],
     "max_backlog": ["backlog_max"],
+    "keep_outcomes": ["keep_outcomes_ms"],
 }
 
 
 def policy_of(options: Options) -> groups_pb2.Policy:
     if unknown := options.keys() - Options.__optional_keys__:
         raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
+    if options.get("keep_outcomes") is True:
+        raise TypeError("`keep_outcomes` is the time for which they are kept, such as 3600 seconds")
     controls = groups_pb2.Controls(
         order_by=options.get("order_by"), pending_max=options.get("max_pending"), jitter_percent=options.get("jitter_percent")
     )
@@ -50,6 +55,7 @@ def policy_of(options: Options) -> groups_pb2.Policy:
         rate_window_ms=ms(window),
         backlog_max=options.get("max_backlog"),
     )
+    job_options = groups_pb2.JobOptions(priority_by=options.get("priority_by"), keep_outcomes_ms=ms(options.get("keep_outcomes", 0)))
     return groups_pb2.Policy(
         ack_wait_ms=ms(options.get("ack_wait", 30)),
         backoff_ms=map(ms, options.get("backoff", ())),
@@ -59,6 +65,7 @@ def policy_of(options: Options) -> groups_pb2.Policy:
         # Unset, they accept what an operator has added.
         controls=controls if controls.ByteSize() else None,
         quotas=quotas if quotas.ByteSize() else None,
+        job_options=job_options if job_options.ByteSize() else None,
     )
 
 

@@ -8,19 +8,26 @@ import math
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from itertools import islice
 
 from ._job import Job, Retry, Snooze, settlement_of
 from ._nodes import log
 from .v1 import groups_pb2
 
 _SETTLEMENTS_MAX = 1000
+# Every node accepts a message of twice this size.
+_RESULTS_BYTES_MAX = 512 << 10
+_WATCHED_TOKENS_MAX = 10_000
 _UNCONFIRMED_MAX = 10_000
 
 # The seconds for which a handled entry is remembered. Later it is handled anew, since an operator may have moved the group back.
 _UNCONFIRMED_FOR = 600
 
-# The seconds for which a newer delivery may still be on its way here after an extension was refused.
+# The seconds for which a newer delivery may still be on its way here after a token was revoked.
 _NEWER_DELIVERY_WITHIN = 0.25
+
+# A worker that stops has no `Consume` call to tell it of a cancelled job. It learns that by extending so often, in seconds.
+_DRAINING_EXTENDS_EVERY = 0.5
 
 # The least seconds for which a handler that runs on after its timeout keeps its key of `order_by`.
 _KEEPS_KEY_FOR = 60
@@ -60,6 +67,14 @@ class Run:
     invalid: Exception | None = None
     """Why its entry doesn't fit the stream's type."""
     cancel: Callable[[], object] | None = None
+    result: groups_pb2.Settlement | None = None
+    """The fields that its acknowledgement gets from what the handler has returned."""
+
+    def settlement(self, error: BaseException | None) -> groups_pb2.Settlement:
+        settlement = settlement_of(self.delivery.token, error, self.delivery.count, self.delivery.rules)
+        if error is None and self.result is not None:
+            settlement.MergeFrom(self.result)
+        return settlement
 
     def lose(self) -> None:
         self.is_lost = True
@@ -79,8 +94,8 @@ class Runs:
         """No extension is due before this."""
         # Those of `running` that have timed out, and keep only their keys: their outcome, and until when.
         self._overdue: dict[Run, tuple[Retry, float]] = {}
-        # The delivery count and the time of each success, by id, until its acknowledgement is confirmed.
-        self._unconfirmed: dict[str, tuple[int, float]] = {}
+        # The delivery count, the time and the result of each success, by id, until its acknowledgement is confirmed.
+        self._unconfirmed: dict[str, tuple[int, float, groups_pb2.Settlement | None]] = {}
 
     @property
     def places_count(self) -> int:
@@ -91,6 +106,7 @@ class Runs:
         delivery = run.delivery
         success = self._unconfirmed.pop(run.job.id, None)
         if success and delivery.repeats(success[0]) and run.began_at - success[1] < _UNCONFIRMED_FOR:
+            run.result = success[2]
             self._settle(run, None)
             return False
         if earlier := self._earlier_run(run):
@@ -148,12 +164,11 @@ class Runs:
             run.lose()
 
     def _settle(self, run: Run, error: BaseException | None) -> None:
-        delivery = run.delivery
-        self.ended.append((run, settlement_of(delivery.token, error, delivery.count, delivery.rules)))
+        self.ended.append((run, run.settlement(error)))
         if error is None:
             if len(self._unconfirmed) == _UNCONFIRMED_MAX:
                 del self._unconfirmed[next(iter(self._unconfirmed))]
-            self._unconfirmed[run.job.id] = (delivery.count, time.monotonic())
+            self._unconfirmed[run.job.id] = (run.delivery.count, time.monotonic(), run.result)
 
     def next_batch(self, now: float) -> Batch:
         """The extensions that are due, and the settlements that fit beside them."""
@@ -163,10 +178,30 @@ class Runs:
                 run.delivery.extend_at = now + run.delivery.extend_every
                 batch.append((run, groups_pb2.Settlement(token=run.delivery.token, action=groups_pb2.EXTEND)))
             self.extend_at = min((run.delivery.extend_at for run in self.running), default=math.inf)
-        room = _SETTLEMENTS_MAX - len(batch)
-        batch += self.ended[:room]
-        del self.ended[:room]
+        count = results_bytes = 0
+        for run, settlement in self.ended[: _SETTLEMENTS_MAX - len(batch)]:
+            count += 1
+            if run.result is not None and (results_bytes := results_bytes + len(settlement.result)) >= _RESULTS_BYTES_MAX:
+                break
+        batch += self.ended[:count]
+        del self.ended[:count]
         return batch
+
+    def begin_draining(self, now: float) -> None:
+        for run in self.running:
+            if not run.is_lost:
+                delivery = run.delivery
+                delivery.extend_every = min(delivery.extend_every, _DRAINING_EXTENDS_EVERY)
+                delivery.extend_at = min(delivery.extend_at, now + delivery.extend_every)
+                self.extend_at = min(self.extend_at, delivery.extend_at)
+
+    def tokens(self) -> list[str]:
+        return [run.delivery.token for run in islice(self.running, _WATCHED_TOKENS_MAX)]
+
+    def revoke(self, tokens: set[str], now: float) -> None:
+        for run in self.running:
+            if run.delivery.token in tokens and not run.delivery.was_refused:
+                self._note_invalid_token(run, now)
 
     def note_result(self, run: Run, settlement: groups_pb2.Settlement, result: int, now: float) -> None:
         if result == groups_pb2.SETTLED:
@@ -176,16 +211,19 @@ class Runs:
             log.warning("entry %s will not come again: its group has no policy, or no dead-letter stream", run.job.id)
         elif settlement.action != groups_pb2.EXTEND:
             if not run.is_lost:
-                log.warning("entry %s was settled or delivered again meanwhile", run.job.id)
+                log.warning("entry %s was settled, cancelled or delivered again meanwhile", run.job.id)
         elif run in self.running and settlement.token == run.delivery.token:
-            self._note_refused_extension(run, now)
+            self._note_invalid_token(run, now)
 
-    def _note_refused_extension(self, run: Run, now: float) -> None:
+    def _note_invalid_token(self, run: Run, now: float) -> None:
         delivery = run.delivery
         if delivery.was_refused:
-            log.warning("entry %s was settled or delivered again while its handler runs", run.job.id)
-            delivery.extend_at = math.inf
-            run.lose()
+            # Under `order_by`, a cancelled job keeps its key for as long as it is extended.
+            if not (delivery.rules and delivery.rules.is_ordered):
+                delivery.extend_at = math.inf
+            if not run.is_lost:
+                log.warning("entry %s was settled, cancelled or delivered again while its handler runs", run.job.id)
+                run.lose()
         else:
             delivery.was_refused = True
             delivery.extend_at = now + _NEWER_DELIVERY_WITHIN

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 import grpc
 
+from ._blocking_waits import BlockingWaits
 from ._forks import pollers
 from ._node import Node
 from ._nodes import Call, Calls, Nodes, Send, Step
@@ -28,11 +29,17 @@ class Transport:
         self._of_parents: list[Node] = []
         self._worker_stops: list[Callable[[], None]] = []
         self._before_closing: Callable[[], None] | None = None
+        self._waits = BlockingWaits(self.run)
 
     @property
     def nodes(self) -> Nodes:
         self.reconnect_if_forked()
         return self._nodes
+
+    @property
+    def waits(self) -> BlockingWaits:
+        self.reconnect_if_forked()
+        return self._waits
 
     def reconnect_if_forked(self) -> None:
         prepare_for_grpc()
@@ -40,6 +47,7 @@ class Transport:
             # The locks of inherited channels may be held by threads that a child lacks, so it must not even free them.
             self._of_parents += self._nodes.connect()
             self._worker_stops = []
+            self._waits = BlockingWaits(self.run)
             self._process = os.getpid()
 
     def run(self, calls: Calls[_T]) -> _T:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._job import Job, job_of, retry_rules_of
+from ._job_state import dropped_result, result_of
 from ._nodes import log
 from ._runs import Delivery, Run
 from ._tracing import Tracing
@@ -55,11 +56,25 @@ class WorkerPlan:
         # Its work is not done, so the entry must not be acknowledged.
         if result is not None and (inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)):
             raise TypeError("the handler has returned a coroutine or a generator; declare it with `async def`")
+        self._keep_results(runs, result)
 
     async def handle_async(self, runs: list[Run]) -> None:
         work = self._work_of(runs)
         with self.tracing.processing(self.stream, self.group, work):
-            await self.handler(work)
+            result = await self.handler(work)
+        self._keep_results(runs, result)
+
+    def _keep_results(self, runs: list[Run], returned: object) -> None:
+        rules = runs[0].delivery.rules
+        if returned is None or not (rules and rules.result_bytes_max):
+            return
+        values = [returned] if self.max_wait is None else returned
+        if not (isinstance(values, list | tuple) and len(values) == len(runs)):
+            for run in runs:
+                run.result = dropped_result(run.job.id, "the handler of a batch must return a list with one result for each job")
+            return
+        for run, value in zip(runs, values, strict=True):
+            run.result = None if value is None else result_of(run.job.id, value, rules.result_bytes_max)
 
     def _work_of(self, runs: list[Run]) -> Job | list[Job]:
         return runs[0].job if self.max_wait is None else [run.job for run in runs]

@@ -60,6 +60,8 @@ class WorkerState:
             credit_entries=self._free_count(),
             message_bytes_max=MESSAGE_BYTES_MAX,
             heartbeat_ms=HEARTBEAT_MS,
+            watch_tokens=True,
+            held_tokens=self._runs.tokens(),
         )
         self._silence.begin_call()
         self._call = ConsumeCall(send, first, self._silence)
@@ -101,6 +103,9 @@ class WorkerState:
         if calls:
             self._handlers.begin(calls)
         self._begin_due_batch()
+
+    def revoke(self, tokens: Sequence[str]) -> None:
+        self._runs.revoke(set(tokens), time.monotonic())
 
     def _release(self, runs: list[Run]) -> None:
         for run in runs:
@@ -195,6 +200,7 @@ class WorkerState:
     def stop(self) -> None:
         if not self.is_stopping:
             self.stop_call()
+            self._runs.begin_draining(time.monotonic())
         self.is_stopping = True
         if self._batches:
             self._batches.stop_gathering()

@@ -13,7 +13,7 @@ from typing import Any, TypeVar, overload
 from . import aio
 from ._entry import bytes_of
 from ._group import Group
-from ._job import Job, Reject, Retry, Snooze, TypedJob, settlement_of
+from ._job import Job, Reject, Retry, Snooze, TypedJob
 from ._nodes import Call
 from ._payload import codec_of
 from ._runs import Run
@@ -120,8 +120,7 @@ def _steps_until_empty(plan: WorkerPlan) -> Generator[Call | Run, Any, int]:
             yield run
         except (Retry, Reject, Snooze) as request:
             outcome = request
-        settlement = settlement_of(run.delivery.token, outcome, run.delivery.count, run.delivery.rules)
-        settle = groups_pb2.SettleRequest(stream=plan.stream, group=plan.group, settlements=[settlement])
+        settle = groups_pb2.SettleRequest(stream=plan.stream, group=plan.group, settlements=[run.settlement(outcome)])
         yield Call(lambda node: node.groups.Settle, settle, repeatable=True)
         count += 1
     return count

@@ -111,6 +111,9 @@ class Consumer:
                 if response.deliveries:
                     self._state.accept(self._plan.runs_of(response))
                     self._notify()
+                if response.revoked_tokens:
+                    self._state.revoke(response.revoked_tokens)
+                    self._notify()
         except (grpc.RpcError, Error) as failure:
             return failure
         finally:

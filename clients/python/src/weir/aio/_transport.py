@@ -16,6 +16,7 @@ from .._settings import Settings
 from .._steps import drive_async
 from ._gate import Gate
 from ._tasks import finish_in_background, result_of
+from ._waits import AsyncWaits
 
 _T = TypeVar("_T")
 
@@ -59,6 +60,7 @@ class Session:
         self.reads = Gate(nodes.timeout)
         self.followers = Gate(nodes.timeout)
         self.appender = Appender(nodes, self._start)
+        self.waits = AsyncWaits(self.call)
         self.worker_stops: dict[asyncio.Task[None], Callable[[], None]] = {}
         self._sending: set[asyncio.Task[None]] = set()
 

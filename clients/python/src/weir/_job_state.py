@@ -1,0 +1,106 @@
+"""`JobState`: where a job is in its life, and how it has ended. Results are JSON."""
+
+import dataclasses
+import json
+from contextlib import suppress
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from enum import Enum
+from typing import Any, Literal, cast
+from uuid import UUID
+
+from ._entry import id_of
+from ._errors import JobFailed, NoOutcome
+from ._nodes import log
+from .v1 import groups_pb2
+
+StateName = Literal["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"]
+
+_NAMES = {number: cast(StateName, name.removeprefix("JOB_STATE_").lower()) for name, number in groups_pb2.JobState.items() if number}
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class JobState:
+    """The state of one entry in one group. What doesn't apply to the state is empty, 0 or None."""
+
+    id: str
+    name: StateName
+    waits_for: str = ""
+    """What holds a waiting job: `resume`, `job`, `consumer`, `rate`, `place` or `turn`."""
+    blocking_id: str | None = None
+    """The job of the same key that must end first."""
+    consumer: str = ""
+    deliveries: int = 0
+    due_in: float = 0
+    """The seconds until a retry."""
+    reason: str = ""
+    """Why the job is retrying, parked, dead or cancelled."""
+    ended_at: datetime | None = None
+    raw_result: bytes | None = None
+    result_dropped: bool = False
+    """The job is done, but its result was too large or no JSON, or the cluster had no room for it."""
+
+    @property
+    def has_ended(self) -> bool:
+        return self.name in ("done", "dead", "cancelled")
+
+    @property
+    def result(self) -> Any:  # noqa: ANN401
+        """What the handler has returned; None if that was dropped. A Redis client's result that is no JSON comes as text.
+
+        Raises `JobFailed` for a dead or cancelled job, and `NoOutcome` for any other that is not done.
+        """
+        if self.name != "done":
+            message = f"job {self.id} is {self.name}{self.reason and ': '}{self.reason}"
+            raise JobFailed(message) if self.has_ended else NoOutcome(message)
+        if self.raw_result is None:
+            return None
+        with suppress(ValueError, RecursionError):
+            return json.loads(self.raw_result)
+        return self.raw_result.decode(errors="replace")
+
+
+def state_of(job: groups_pb2.Job) -> JobState:
+    return JobState(
+        id=id_of(job.id),
+        name=_NAMES.get(job.state, "unknown"),
+        waits_for=job.waits_for,
+        blocking_id=id_of(job.blocking_id) if job.HasField("blocking_id") else None,
+        consumer=job.consumer,
+        deliveries=job.deliveries,
+        due_in=job.due_in_ms / 1000,
+        reason=job.reason,
+        ended_at=datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=job.ended_ms) if job.HasField("ended_ms") else None,
+        raw_result=job.result if job.HasField("result") else None,
+        result_dropped=job.result_dropped,
+    )
+
+
+def result_of(job_id: str, value: object, bytes_max: int) -> groups_pb2.Settlement:
+    """The fields of a settlement for what a handler has returned."""
+    try:
+        result = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_members_of).encode()
+    except Exception as error:  # noqa: BLE001 - The work is done, whatever a model's serializer raises.
+        return dropped_result(job_id, f"it cannot be stored as JSON: {error}")
+    if len(result) > bytes_max:
+        return dropped_result(job_id, f"it has {len(result)} bytes, and the limit is {bytes_max}")
+    return groups_pb2.Settlement(result=result)
+
+
+def dropped_result(job_id: str, cause: str) -> groups_pb2.Settlement:
+    log.warning("job %s is done, but its result is dropped: %s", job_id, cause)
+    return groups_pb2.Settlement(result_dropped=True)
+
+
+def _members_of(value: object) -> object:
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if dump := getattr(value, "model_dump", None):
+        return dump(mode="json")
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, Decimal | UUID):
+        return str(value)
+    raise TypeError(f"it has a {type(value).__name__}")

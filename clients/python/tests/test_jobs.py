@@ -1,0 +1,128 @@
+"""The states, results and cancellation of jobs."""
+
+import asyncio
+import threading
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+
+import weir
+from weir import _waits
+from weir.testing import Server, work_until_empty
+
+
+@dataclass
+class Page:
+    number: int
+
+
+def test_a_result_is_kept_as_json_or_is_dropped_with_a_warning(weir_client: weir.Client, caplog: pytest.LogCaptureFixture) -> None:
+    returned = [None, {"text": "Köln"}, Page(7), "x" * 9000, {1, 2}]
+    group = weir_client.group("jobs", "g").declare(keep_outcomes=3600)
+    ids = weir_client.append_all("jobs", [{"n": n} for n in range(len(returned))])
+    work_until_empty(weir_client.group("jobs", "plain").declare(), lambda job: returned[job.json("n")])
+    assert not caplog.records
+    work_until_empty(group, lambda job: returned[job.json("n")])
+    states = [group.wait(it) for it in ids]
+    assert [it.result for it in states] == [None, {"text": "Köln"}, {"number": 7}, None, None]
+    assert [it.result_dropped for it in states] == [False, False, False, True, True]
+    assert "9002 bytes" in caplog.messages[0]
+    assert "it has a set" in caplog.messages[1]
+
+
+def test_a_wait_fails_if_its_time_is_over_or_no_outcome_can_come(weir_client: weir.Client) -> None:
+    group = weir_client.group("jobs", "g").declare()
+    job_id = weir_client.append("jobs", {"n": 1})
+    with pytest.raises(weir.NoOutcome, match="keep_outcomes"):
+        group.wait(job_id)
+    with pytest.raises(TimeoutError, match=job_id):
+        group.declare(keep_outcomes=3600).wait(job_id, timeout=0.02)
+    with pytest.raises(weir.NoOutcome, match="doesn't have"):
+        group.wait("1-1")
+    assert group.cancel(job_id, reason="withdrawn").waits_for == "consumer"
+    with pytest.raises(weir.JobFailed, match="cancelled: withdrawn"):
+        _ = group.wait(job_id, timeout=0).result
+    with pytest.raises(ValueError, match="no id of a job"):
+        group.cancel(job_id.partition("-")[0])
+    with pytest.raises(weir.Error, match="not exist"):
+        weir_client.group("jobs", "other").wait(job_id)
+
+
+def test_each_job_of_a_batch_gets_its_result_however_large_they_are_together(weir_client: weir.Client) -> None:
+    group = weir_client.group("jobs", "g").declare(keep_outcomes=3600)
+    ids = weir_client.append_all("jobs", [{"n": n} for n in range(700)])
+    worker = group.batch_worker(lambda jobs: [job["n"].zfill(8000) for job in jobs], size=700, max_wait=3600)
+    thread = threading.Thread(target=worker.run)
+    thread.start()
+    assert [group.wait(ids[n]).result.lstrip("0") for n in (1, 350, 699)] == ["1", "350", "699"]
+    worker.stop()
+    thread.join()
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_cancelled_handler_is_told_without_an_extension_and_keeps_its_key(weir_client: weir.Client, is_async: bool) -> None:
+    group = weir_client.group("jobs", "g").declare(ack_wait=3600, order_by="key")
+    first, _ = weir_client.append_all("jobs", [{"key": "a"}, {"key": "a"}])
+    said = []
+
+    def handle(job: weir.Job) -> None:
+        if job.id == first:
+            said.append(group.cancel(job.id).name)
+            job.lost.wait()
+            said.append(group.depth().pending)
+        else:
+            said.append("next")
+            worker.stop()
+
+    async def handle_async(job: weir.Job) -> None:
+        if job.id != first:
+            return handle(job)
+        said.append(group.cancel(job.id).name)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            said.append(group.depth().pending)
+
+    worker = group.worker(handle_async if is_async else handle, concurrency=2)
+    worker.run()
+    assert said == ["running", 0, "next"]
+
+
+def test_a_draining_worker_tells_a_cancelled_handler_too(weir_client: weir.Client, caplog: pytest.LogCaptureFixture) -> None:
+    group = weir_client.group("jobs", "g").declare(ack_wait=3600)
+    weir_client.append("jobs", {"n": 1})
+
+    def handle(job: weir.Job) -> None:
+        worker.stop()
+        group.cancel(job.id)
+        job.lost.wait()
+
+    worker = group.worker(handle, drain_timeout=3600)
+    worker.run()
+    assert "cancelled" in caplog.text
+
+
+def test_ten_thousand_waits_share_their_calls(weir_server: Server, weir_client: weir.Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    weir_client.group("jobs", "g").declare(keep_outcomes=3600)
+    ids = [it for _ in range(10) for it in weir_client.append_all("jobs", [{"n": 1}] * 1000)]
+    sizes = []
+    read_jobs = _waits.read_jobs
+
+    def counted(names: _waits.Names, asked: list[Any]) -> object:
+        sizes.append(len(asked))
+        return read_jobs(names, asked)
+
+    async def main() -> list[weir.JobState]:
+        async with weir.aio.Client(weir_server.grpc) as client:
+            group = client.group("jobs", "g")
+            waits = asyncio.gather(*map(group.wait, ids))
+            async with weir.aio.running(group.batch_worker(results_of, size=1000)):
+                return await waits
+
+    async def results_of(jobs: list[weir.Job]) -> list[str]:
+        return [job.id for job in jobs]
+
+    monkeypatch.setattr(_waits, "read_jobs", counted)
+    assert [it.result for it in asyncio.run(main())] == ids
+    assert sizes[:10] == [1000] * 10
