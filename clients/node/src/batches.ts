@@ -10,6 +10,7 @@ import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { refuseUnknown, whole } from "./entry";
 import type { Internals } from "./group";
 import { callHandler, checkHandler, isFailure, type Job, Reject, Retry, Snooze, settlementOf } from "./job";
+import { Unfit } from "./job-state";
 import type { Warn } from "./runs";
 import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 
@@ -46,17 +47,24 @@ export async function workInBatches<J extends Job>(
   await worker.run();
 }
 
-async function callForAll<J extends Job>(handler: BatchHandler<J>, jobs: J[]): Promise<void> {
-  const result = await callHandler(handler, jobs);
-  // `jobs.map(async ...)` returns before its work is done.
-  if (Array.isArray(result)) await Promise.allSettled(result).then(() => Promise.all(result));
+/** Returns the result of each job. */
+async function callForAll<J extends Job>(handler: BatchHandler<J>, jobs: J[]): Promise<unknown[]> {
+  let returned = await callHandler(handler, jobs);
+  if (Array.isArray(returned)) {
+    // `jobs.map(async ...)` returns before its work is done.
+    await Promise.allSettled(returned);
+    returned = await Promise.all(returned);
+  }
+  if (Array.isArray(returned) && returned.length === jobs.length) return returned;
+  const unfit = new Unfit("the handler of a batch must return an array with one result for each job");
+  return returned === undefined ? [] : jobs.map(() => unfit);
 }
 
 interface Waiting<J> {
   job: J;
   lost: AbortController;
   arrivedAt: number;
-  resolve(): void;
+  resolve(result: unknown): void;
   reject(outcome: unknown): void;
 }
 
@@ -73,14 +81,14 @@ class Batches<J extends Job> {
   #isStopping = false;
 
   constructor(
-    private readonly handle: (jobs: J[]) => Promise<void>,
+    private readonly handle: (jobs: J[]) => Promise<unknown[]>,
     private readonly size: number,
     private readonly maxWaitMs: number,
     private readonly timeoutMs: number,
     private readonly warn: Warn,
   ) {}
 
-  add(job: J, lost: AbortController): Promise<void> {
+  add(job: J, lost: AbortController): Promise<unknown> {
     return new Promise((resolve, reject) => {
       (job.deliveries > 1 ? this.#redelivered : this.#new).push({ job, lost, arrivedAt: performance.now(), resolve, reject });
       this.#beginDue();
@@ -137,8 +145,8 @@ class Batches<J extends Job> {
     if (batch.length === 0) return;
     let hasFailed = false;
     try {
-      await this.#handleInTime(batch);
-      for (const { resolve } of batch) resolve();
+      const results = await this.#handleInTime(batch);
+      for (const [at, { resolve }] of batch.entries()) resolve(results[at]);
     } catch (error) {
       // Only a batch of one shows which job the handler rejects.
       const isRetry = isFailure(error) || (error instanceof Reject && batch.length > 1);
@@ -160,7 +168,7 @@ class Batches<J extends Job> {
     this.#nextPauseMs = hasFailed ? Math.min(2 * this.#nextPauseMs || PAUSE_MS_FIRST, PAUSE_MS_MAX) : 0;
   }
 
-  #handleInTime(batch: Waiting<J>[]): Promise<void> {
+  #handleInTime(batch: Waiting<J>[]): Promise<unknown[]> {
     return new Promise((resolve, reject) => {
       const giveUp = () => {
         const error = new Error(`the handler has taken longer than ${this.timeoutMs} ms`);

@@ -30,7 +30,7 @@ export class ConsumeCall {
         if (this.#state === "opening") this.#state = "open";
         this.#credit -= response.deliveries.length;
         if (response.results.length > 0) this.#answer(response.results);
-        if (response.deliveries.length > 0) accept(response);
+        if (response.deliveries.length + response.revokedTokens.length > 0) accept(response);
         hasStopped ||= response.stopped;
         if (hasStopped && !this.#onResults) this.call.end();
       }

@@ -56,6 +56,12 @@ export function idMessage(text: string): EntryId__Output {
   return { ms, seq };
 }
 
+/** Refuses half an id, which would name the first job of its millisecond. */
+export function jobIdMessage(text: string): EntryId__Output {
+  if (typeof text === "string" && text.includes("-")) return idMessage(text);
+  throw new TypeError(`${text} is no id of a job; pass the whole text that \`append\` has returned, such as "1700000000000-0"`);
+}
+
 /** The greatest smaller id. 0-0 stays, since no entry has it. */
 export function idBefore(id: EntryId__Output): EntryId__Output {
   if (BigInt(id.seq) > 0n) return { ms: id.ms, seq: String(BigInt(id.seq) - 1n) };
@@ -81,7 +87,7 @@ export function bytesOf(name: string, value: unknown): Uint8Array {
 }
 
 /** Gives the contents of a value that `JSON.stringify` would silently make empty, or throws. */
-function withoutLoss(_name: string, value: unknown): unknown {
+export function withoutLoss(_name: string, value: unknown): unknown {
   if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`it has the number ${value}`);
   if (typeof value === "function") throw new TypeError("it has a function");
   if (typeof value !== "object" || value === null) return value;
@@ -109,6 +115,12 @@ function hidesContents(value: object, kind: string): boolean {
 export function whole(name: string, number = 0): number {
   if (!Number.isFinite(number) || number < 0) throw new RangeError(`${name} must be a number of at least 0, not ${number}`);
   return Math.ceil(number);
+}
+
+/** Throws for a number or a text in the place of options. A number would be ignored. */
+export function checkedOptions<T extends object>(options: T, example: string): T {
+  if (typeof options !== "object") throw new TypeError(`the options must be an object, such as ${example}`);
+  return options;
 }
 
 /** Throws if options are left after the known ones were taken. A misspelt one would be ignored. */

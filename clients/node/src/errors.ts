@@ -61,6 +61,27 @@ export class Trimmed extends WeirError {
   }
 }
 
+/** A job has no outcome: it is unknown or has not ended, or its group keeps no outcomes. */
+export class NoOutcome extends WeirError {
+  constructor(message: string) {
+    super(message, { code: status.FAILED_PRECONDITION, reason: "NO_OUTCOME" });
+  }
+}
+
+/** A job has no result, because it is dead or was cancelled. */
+export class JobFailed extends WeirError {
+  constructor(message: string) {
+    super(message, { code: status.FAILED_PRECONDITION, reason: "JOB_FAILED" });
+  }
+}
+
+/** A job has not ended within the timeout of a wait. */
+export class WaitTimeout extends WeirError {
+  constructor(id: string, timeoutMs: number) {
+    super(`job ${id} has not ended within ${timeoutMs} ms`, { code: status.DEADLINE_EXCEEDED, reason: "WAIT_TIMEOUT" });
+  }
+}
+
 /** Data for a typed stream would not read back equal, or an entry doesn't fit the schema. */
 export class InvalidPayload extends TypeError {
   override name = "InvalidPayload";

@@ -1,16 +1,19 @@
 // `Group`: declaring and inspecting a consumer group, and working for it.
 
 import { type BatchHandler, type BatchOptions, workInBatches } from "./batches";
-import { refuseUnknown, whole } from "./entry";
+import { checkedOptions, jobIdMessage, refuseUnknown, whole } from "./entry";
 import { WeirError } from "./errors";
 import type { DeclareGroupResponse__Output } from "./generated/weir/v1/DeclareGroupResponse";
 import type { Group__Output } from "./generated/weir/v1/Group";
+import type { Job__Output } from "./generated/weir/v1/Job";
 import type { Policy } from "./generated/weir/v1/Policy";
 import type { RedriveResponse__Output } from "./generated/weir/v1/RedriveResponse";
-import { callHandler, checkHandler, type Handler, type Job } from "./job";
+import { callHandler, checkHandler, cut, type Handler, type Job } from "./job";
+import { JobState } from "./job-state";
 import type { Nodes } from "./nodes";
 import type { Warn } from "./runs";
 import type { Tracing } from "./tracing";
+import { readJobs, type WaitOptions, waitFor } from "./waits";
 import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 
 /** The options of `XGROUP SETPOLICY`. 0 is no limit. */
@@ -29,6 +32,8 @@ export interface PolicyOptions {
   perKey?: number | undefined;
   rate?: { deliveries: number; windowMs: number } | undefined;
   maxBacklog?: number | undefined;
+  priorityBy?: string | undefined;
+  keepOutcomesMs?: number | undefined;
 }
 
 /** The fields that each option has in the messages. */
@@ -45,6 +50,8 @@ const FIELDS: Record<keyof PolicyOptions, string[]> = {
   perKey: ["per_key"],
   rate: ["rate_deliveries", "rate_window_ms"],
   maxBacklog: ["backlog_max"],
+  priorityBy: ["priority_by"],
+  keepOutcomesMs: ["keep_outcomes_ms"],
 };
 
 export interface DeclareOptions extends PolicyOptions {
@@ -145,6 +152,31 @@ export class Group<J extends Job = Job> {
     return { waiting: Number(group.lag), pending: Number(group.pendingCount), dead };
   }
 
+  /** The state of a job. Without `keepOutcomesMs`, one that has ended is `unknown`. */
+  async state(id: string): Promise<JobState> {
+    const [job] = await readJobs(this.#nodes, this.#names, [jobIdMessage(id)]);
+    return new JobState(job);
+  }
+
+  /**
+   * Waits until a job is done, dead or cancelled, through any outage of the cluster. All waits share their calls. Throws
+   * `WaitTimeout` after `timeoutMs`, and `NoOutcome` if the job is unknown or the group lacks `keepOutcomesMs`.
+   */
+  async wait(id: string, options: WaitOptions = {}): Promise<JobState> {
+    return waitFor(this.#nodes, this.#names, id, checkedOptions(options, "{ timeoutMs: 30_000 }"));
+  }
+
+  /**
+   * Ends a job unless it has ended, and returns the state in which it was. After `running`, the work may still happen. If a
+   * node fails meanwhile, the call is repeated, and may find that it has already cancelled the job.
+   */
+  async cancel(id: string, options: { reason?: string | undefined } = {}): Promise<JobState> {
+    const { reason = "", ...unknown } = checkedOptions(options, '{ reason: "withdrawn" }');
+    refuseUnknown(unknown);
+    const request = { ...this.#names, id: jobIdMessage(id), reason: cut(String(reason)) };
+    return new JobState(await this.#nodes.call<Job__Output>((node, ...rest) => node.groups.cancelJob(request, ...rest), true));
+  }
+
   /**
    * Gives all its dead letters back to the group. Those whose entries no longer exist are `kept`, unless `addMissing` appends
    * them anew. All groups of the stream then get them.
@@ -167,7 +199,8 @@ export class Group<J extends Job = Job> {
    * handler has begun, and lets the others finish.
    *
    * A delivery is extended for as long as its handler runs, so that must not block the event loop.
-   * A return acknowledges the entry. An exception is the reason for a retry. The worker waits out any outage of the cluster.
+   * A return acknowledges the entry, and a group with `keepOutcomesMs` keeps its value as JSON. An exception is the reason for a
+   * retry. The worker waits out any outage of the cluster.
    */
   async work(handler: Handler<J>, options: WorkOptions = {}): Promise<void> {
     checkHandler(handler);
@@ -177,7 +210,7 @@ export class Group<J extends Job = Job> {
   /**
    * As `work`, with an array of jobs once there are `size` of them or the first has waited `maxWaitMs`. The handler's outcome
    * counts for all of them. After a failure each comes again alone, so a bad one fails only itself. While the handler keeps
-   * failing, it gets single jobs, with pauses of up to 5 s.
+   * failing, it gets single jobs, with pauses of up to 5 s. To give the jobs results, return an array with one for each.
    */
   async workInBatches(handler: BatchHandler<J>, options: BatchOptions = {}): Promise<void> {
     await workInBatches(this.#internals, this.#names, handler, options);
@@ -186,10 +219,10 @@ export class Group<J extends Job = Job> {
 
 function policyOf(stream: string, options: PolicyOptions): Policy {
   const { ackWaitMs = 30_000, backoffMs = [], maxDeliver, deadLetter, protect, ...others } = options;
-  const { orderBy, maxPending, jitterPercent, fairBy, perKey, rate, maxBacklog, ...rest } = others;
+  const { orderBy, maxPending, jitterPercent, fairBy, perKey, rate, maxBacklog, priorityBy, keepOutcomesMs, ...rest } = others;
   refuseUnknown(rest);
   const usualDeadLetter = stream.includes("}") ? `${stream}:dead` : `{${stream}}:dead`;
-  // Unset, controls and quotas accept what an operator has added.
+  // Unset, these parts accept what an operator has added.
   const unlessEmpty = <T extends object>(part: T) => (Object.values(part).some(Boolean) ? part : null);
   return {
     ackWaitMs: whole("ackWaitMs", ackWaitMs),
@@ -205,5 +238,6 @@ function policyOf(stream: string, options: PolicyOptions): Policy {
       rateWindowMs: rate && whole("rate.windowMs", Number(rate.windowMs)),
       backlogMax: whole("maxBacklog", maxBacklog),
     }),
+    jobOptions: unlessEmpty({ priorityBy, keepOutcomesMs: whole("keepOutcomesMs", keepOutcomesMs) }),
   };
 }

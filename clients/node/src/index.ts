@@ -3,13 +3,15 @@
 export type { BatchHandler, BatchOptions } from "./batches";
 export { type AppendOptions, Client, type ClientOptions, type StreamAppend, type When } from "./client";
 export { Entry, type Fields } from "./entry";
-export { Conflict, InvalidPayload, PositionLost, Trimmed, Unavailable, UnknownOutcome, WeirError } from "./errors";
+export { Conflict, InvalidPayload, JobFailed, NoOutcome, PositionLost, Trimmed, Unavailable, UnknownOutcome, WaitTimeout, WeirError } from "./errors";
 export type { DeclareOptions, Depth, Group, GroupOptions, PolicyOptions } from "./group";
 export { type Handler, Job, Reject, Retry, Snooze } from "./job";
+export type { JobState, StateName } from "./job-state";
 export type { Node, Tls } from "./node";
 export { v1 } from "./protos";
 export type { FieldFilter, FollowOptions, RangeOptions, ReadOptions } from "./reading";
 export type { Schema } from "./schema";
 export type { Stream, TypedEntry, TypedJob, TypedReadOptions } from "./stream";
 export type { StreamStatus, TokenOptions } from "./stream-calls";
+export type { WaitOptions } from "./waits";
 export type { WorkOptions } from "./worker";

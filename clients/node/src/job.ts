@@ -31,7 +31,7 @@ export class Job extends Entry {
     this.#lost = "signal" in lost ? lost : { signal: lost };
   }
 
-  /** Aborted when the entry is no longer this worker's. Stop then: the handler's outcome has no effect. */
+  /** Aborted when the entry is no longer this worker's, as after a cancellation. Stop then: the handler's outcome has no effect. */
   get signal(): AbortSignal {
     // An `AbortController` makes its signal only when that is first read, which takes longer than all else for a job.
     return this.#lost.signal;
@@ -100,6 +100,6 @@ export function delayed(settlement: Settlement, deliveries: number, rules: Retry
 }
 
 /** The way through bytes replaces half a surrogate pair, which is no UTF-8. */
-function cut(reason: string): string {
+export function cut(reason: string): string {
   return Buffer.from(reason.slice(0, REASON_MAX)).toString();
 }

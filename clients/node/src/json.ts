@@ -16,8 +16,12 @@ export function parse(json: string): unknown {
   return JSON.parse(marked, (_, value) => (typeof value === "string" && value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value));
 }
 
-export function stringify(data: unknown): string {
-  return JSON.stringify(data, portable).replace(MARKED, "$1");
+/** `convert` may replace or refuse each value. */
+export function stringify(data: unknown, convert = (_name: string, value: unknown) => value): string {
+  function replace(this: Record<string, unknown>, name: string, value: unknown): unknown {
+    return portable.call(this, name, convert(name, value));
+  }
+  return JSON.stringify(data, replace).replace(MARKED, "$1");
 }
 
 /** As the other libraries write it, with no fraction for a whole second. */

@@ -8,13 +8,19 @@ import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
 import { delayed, type Job, Retry, type RetryRules, settlementOf } from "./job";
 
 const SETTLEMENTS_MAX = 1000;
+/** Every node accepts a message of twice this size. */
+const RESULTS_BYTES_MAX = 512 << 10;
+const WATCHED_TOKENS_MAX = 10_000;
 const UNCONFIRMED_MAX = 10_000;
 
 /** For how long a handled entry is remembered. Later it is handled anew, since an operator may have moved the group back. */
 const UNCONFIRMED_FOR_MS = 600_000;
 
-/** For how long a newer delivery may still be on its way here after an extension was refused. */
+/** For how long a newer delivery may still be on its way here after a token was revoked. */
 const NEWER_DELIVERY_WITHIN_MS = 250;
+
+/** A worker that stops has no `Consume` call to tell it of a cancelled job. It learns that by extending so often. */
+const DRAINING_EXTENDS_EVERY_MS = 500;
 
 /** A timeout is counted in so many ticks, so that a handler which blocks the event loop costs the others only one. */
 export const TIMEOUT_TICKS = 10;
@@ -53,8 +59,8 @@ export class Runs {
   extendAt = Infinity;
   /** Those of `running` that have timed out, and keep only their keys. */
   readonly #overdue = new Map<Run, { outcome: Settlement; until: number }>();
-  /** The delivery count and the time of each success, by id, until its acknowledgement is confirmed. */
-  readonly #unconfirmed = new Map<string, { count: number; at: number }>();
+  /** The delivery count, the time and the settlement of each success, by id, until its acknowledgement is confirmed. */
+  readonly #unconfirmed = new Map<string, { count: number; at: number; outcome: Settlement }>();
 
   constructor(private readonly warn: Warn) {}
 
@@ -73,7 +79,7 @@ export class Runs {
     const success = this.#unconfirmed.get(job.id);
     this.#unconfirmed.delete(job.id);
     if (success && repeats(success) && performance.now() - success.at < UNCONFIRMED_FOR_MS) {
-      this.settle(run, { action: "ACK" });
+      this.settle(run, success.outcome);
       return false;
     }
     const isEarlier = (it: Run) => it.job.id === job.id && repeats(it.delivery);
@@ -102,7 +108,7 @@ export class Runs {
     this.ended.push({ run, settlement: { token, ...delayed(outcome, count, rules) } });
     if (outcome.action !== "ACK") return;
     if (this.#unconfirmed.size === UNCONFIRMED_MAX) this.#unconfirmed.delete(this.#unconfirmed.keys().next().value ?? "");
-    this.#unconfirmed.set(run.job.id, { count, at: performance.now() });
+    this.#unconfirmed.set(run.job.id, { count, at: performance.now(), outcome });
   }
 
   /** Gives up the handlers that have taken too long. */
@@ -150,7 +156,30 @@ export class Runs {
         this.extendAt = Math.min(this.extendAt, delivery.extendAt);
       }
     }
-    return batch.concat(this.ended.splice(0, SETTLEMENTS_MAX - batch.length));
+    let count = 0;
+    for (let bytes = 0; count < Math.min(this.ended.length, SETTLEMENTS_MAX - batch.length) && bytes < RESULTS_BYTES_MAX; count++) {
+      bytes += this.ended[count]?.settlement.result?.length ?? 0;
+    }
+    return batch.concat(this.ended.splice(0, count));
+  }
+
+  beginDraining(now: number): void {
+    for (const { delivery, isLost } of this.running) {
+      if (isLost) continue;
+      delivery.extendEveryMs = Math.min(delivery.extendEveryMs, DRAINING_EXTENDS_EVERY_MS);
+      delivery.extendAt = Math.min(delivery.extendAt, now + delivery.extendEveryMs);
+      this.extendAt = Math.min(this.extendAt, delivery.extendAt);
+    }
+  }
+
+  get tokens(): string[] {
+    return [...this.running].slice(0, WATCHED_TOKENS_MAX).map((run) => run.delivery.token);
+  }
+
+  revoke(tokens: Set<string>, now: number): void {
+    for (const run of this.running) {
+      if (tokens.has(run.delivery.token) && !run.delivery.wasRefused) this.#noteInvalidToken(run, now);
+    }
   }
 
   noteResult({ run, settlement }: Batch[number], result: SettleResult__Output | undefined, now: number): void {
@@ -160,17 +189,18 @@ export class Runs {
     } else if (result === "PARKED") {
       this.warn(`entry ${id} will not come again: its group has no policy, or no dead-letter stream`);
     } else if (settlement.action !== "EXTEND") {
-      if (!run.isLost) this.warn(`entry ${id} was settled or delivered again meanwhile`);
+      if (!run.isLost) this.warn(`entry ${id} was settled, cancelled or delivered again meanwhile`);
     } else if (this.running.has(run) && settlement.token === run.delivery.token) {
-      this.#noteRefusedExtension(run, now);
+      this.#noteInvalidToken(run, now);
     }
   }
 
-  #noteRefusedExtension(run: Run, now: number): void {
+  #noteInvalidToken(run: Run, now: number): void {
     const { delivery } = run;
     if (delivery.wasRefused) {
-      delivery.extendAt = Infinity;
-      this.#lose(run, new Error("the entry was settled or delivered again"));
+      // Under `orderBy`, a cancelled job keeps its key for as long as it is extended.
+      if (!delivery.rules?.isOrdered) delivery.extendAt = Infinity;
+      if (!run.isLost) this.#lose(run, new Error("the entry was settled, cancelled or delivered again"));
     } else {
       delivery.wasRefused = true;
       delivery.extendAt = now + NEWER_DELIVERY_WITHIN_MS;

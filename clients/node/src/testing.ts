@@ -10,8 +10,10 @@ import type { FetchResponse__Output } from "./generated/weir/v1/FetchResponse";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import { type Group, handle, INTERNALS } from "./group";
 import { delayed, type Handler, isFailure, Job, settlementOf } from "./job";
+import { acknowledgement } from "./job-state";
 import { fieldsOf } from "./payload";
 import type { TypedJob } from "./stream";
+import { warnOnConsole } from "./worker";
 
 /** A node with its client. Each address is `HOST:PORT`. */
 export interface Server {
@@ -67,9 +69,9 @@ export async function workUntilEmpty<J extends Job>(group: Group<J>, handler: Ha
     const [delivery] = fetched.deliveries;
     if (!delivery) return count;
     const job = new Job(delivery, new AbortController());
-    let outcome: Settlement = { action: "ACK" };
+    let outcome: Settlement;
     try {
-      await handle(group, handler, job);
+      outcome = acknowledgement(job.id, await handle(group, handler, job), fetched.retryRules, warnOnConsole);
     } catch (error) {
       if (isFailure(error)) throw error;
       outcome = delayed(settlementOf(error), job.deliveries, fetched.retryRules);

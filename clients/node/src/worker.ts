@@ -15,6 +15,7 @@ import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResponse__Output } from "./generated/weir/v1/SettleResponse";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
 import { isFailure, Job, settlementOf } from "./job";
+import { acknowledgement } from "./job-state";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import { type Nodes, pauseMs } from "./nodes";
 import { type Batch, type Run, Runs, TIMEOUT_TICKS, type Warn } from "./runs";
@@ -109,8 +110,9 @@ export class Worker {
     if (this.#stopping.signal.aborted) return;
     this.#stopping.abort();
     this.#call?.stop();
+    this.#runs.beginDraining(performance.now());
     this.#drainEndsAt = performance.now() + this.#options.drainTimeoutMs;
-    this.#alarm.ringBy(this.#drainEndsAt);
+    this.#alarm.ringBy(Math.min(this.#drainEndsAt, this.#runs.extendAt));
   };
 
   /** Stops for an error that waiting can't mend. */
@@ -153,9 +155,10 @@ export class Worker {
   async #consumeAt(node: Node): Promise<void> {
     const connection = await this.nodes.reserve(node);
     const first = { ...this.names, consumer: this.#options.name, creditEntries: this.#freeCount, messageBytesMax: MESSAGE_BYTES_MAX };
+    const watching = { watchTokens: true, heldTokens: this.#runs.tokens };
     try {
       if (this.stopping.aborted) return;
-      this.#call = new ConsumeCall(this.nodes.watch(connection.stubs.groups.consume(this.nodes.metadata)), first);
+      this.#call = new ConsumeCall(this.nodes.watch(connection.stubs.groups.consume(this.nodes.metadata)), { ...first, ...watching });
       await this.#call.receive((response) => this.#accept(response), this.#silence, this.#drainEnded.signal);
     } finally {
       this.#call = undefined;
@@ -163,8 +166,9 @@ export class Worker {
     }
   }
 
-  #accept({ deliveries, ackWaitMs, retryRules: rules }: ConsumeResponse__Output): void {
+  #accept({ deliveries, ackWaitMs, retryRules: rules, revokedTokens }: ConsumeResponse__Output): void {
     const now = performance.now();
+    if (revokedTokens.length > 0) this.#runs.revoke(new Set(revokedTokens), now);
     // A third of the time leaves two thirds for a failover.
     const extendEveryMs = Number(ackWaitMs) / 3 || Infinity;
     const taken: Run[] = [];
@@ -202,8 +206,8 @@ export class Worker {
 
   async #handle(run: Run): Promise<void> {
     try {
-      await this.handle(run.job, run.lost);
-      this.#runs.end(run, { action: "ACK" });
+      const returned = await this.handle(run.job, run.lost);
+      this.#runs.end(run, acknowledgement(run.job.id, returned, run.delivery.rules, this.#options.warn));
     } catch (error) {
       this.#runs.end(run, settlementOf(error));
       if (isFailure(error) && !run.isLost) this.#options.warn(`the handler has failed at entry ${run.job.id}`, error);

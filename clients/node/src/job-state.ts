@@ -1,0 +1,95 @@
+// `JobState`: where a job is in its life, and how it has ended. Results are JSON.
+
+import { idOf, withoutLoss } from "./entry";
+import { JobFailed, NoOutcome } from "./errors";
+import type { Job__Output } from "./generated/weir/v1/Job";
+import type { Settlement } from "./generated/weir/v1/Settlement";
+import type { RetryRules } from "./job";
+import { parse, stringify } from "./json";
+
+const NAMES = ["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"] as const;
+
+export type StateName = (typeof NAMES)[number];
+
+/** The state of one entry in one group. What doesn't apply to the state is empty, 0 or undefined. */
+export class JobState {
+  readonly id: string;
+  readonly name: StateName;
+  /** What holds a waiting job: `resume`, `job`, `consumer`, `rate`, `place` or `turn`. */
+  readonly waitsFor: string;
+  /** The job of the same key that must end first. */
+  readonly blockingId: string | undefined;
+  readonly consumer: string;
+  readonly deliveries: number;
+  /** The time until a retry. */
+  readonly dueInMs: number;
+  /** Why the job is retrying, parked, dead or cancelled. */
+  readonly reason: string;
+  readonly endedAt: Date | undefined;
+  readonly rawResult: Buffer | undefined;
+  /** The job is done, but its result was too large or no JSON, or the cluster had no room for it. */
+  readonly resultDropped: boolean;
+
+  constructor(job: Job__Output) {
+    this.id = idOf(job.id);
+    this.name = NAMES.find((name) => job.state === `JOB_STATE_${name.toUpperCase()}`) ?? "unknown";
+    this.waitsFor = job.waitsFor;
+    this.blockingId = job.blockingId ? idOf(job.blockingId) : undefined;
+    this.consumer = job.consumer;
+    this.deliveries = Number(job.deliveries);
+    this.dueInMs = Number(job.dueInMs);
+    this.reason = job.reason;
+    this.endedAt = job.endedMs === undefined ? undefined : new Date(Number(job.endedMs));
+    this.rawResult = job.result;
+    this.resultDropped = job.resultDropped;
+  }
+
+  get hasEnded(): boolean {
+    return this.name === "done" || this.name === "dead" || this.name === "cancelled";
+  }
+
+  /**
+   * What the handler has returned; undefined if that was dropped. A Redis client's result that is no JSON comes as text. Throws
+   * `JobFailed` for a dead or cancelled job, and `NoOutcome` for any other that is not done.
+   */
+  get result(): unknown {
+    if (this.name !== "done") {
+      const message = `job ${this.id} is ${this.name}${this.reason && ": "}${this.reason}`;
+      throw this.hasEnded ? new JobFailed(message) : new NoOutcome(message);
+    }
+    const text = this.rawResult?.toString();
+    try {
+      return text === undefined ? undefined : parse(text);
+    } catch {
+      return text;
+    }
+  }
+
+  /** With the `result` of a job that is done, in the place of `rawResult`. */
+  toJSON(): object {
+    return { ...this, rawResult: undefined, result: this.name === "done" ? this.result : undefined };
+  }
+}
+
+/** Stands for a result that can't be kept. */
+export class Unfit {
+  constructor(readonly cause: string) {}
+}
+
+/** The acknowledgement of a job whose handler has returned `value`. */
+export function acknowledgement(id: string, value: unknown, rules: RetryRules, warn: (message: string) => void): Settlement {
+  if (value === undefined || !rules?.resultBytesMax) return { action: "ACK" };
+  const result = value instanceof Unfit ? value : encoded(value, rules.resultBytesMax);
+  if (!(result instanceof Unfit)) return { action: "ACK", result };
+  warn(`job ${id} is done, but its result is dropped: ${result.cause}`);
+  return { action: "ACK", resultDropped: true };
+}
+
+function encoded(value: unknown, bytesMax: number): Buffer | Unfit {
+  try {
+    const json = Buffer.from(stringify(value, withoutLoss));
+    return json.length > bytesMax ? new Unfit(`it has ${json.length} bytes, and the limit is ${bytesMax}`) : json;
+  } catch (error) {
+    return new Unfit(`it cannot be stored as JSON: ${error}`);
+  }
+}

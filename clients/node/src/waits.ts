@@ -1,0 +1,138 @@
+// The waits of a client for the ends of jobs. One loop for each group reads their states, up to a thousand in a call.
+//
+// The older a wait is, the more rarely its job is read. Its interval is a power of two, and it is due at the multiples of that
+// interval, so waits that began at different times still share their calls.
+
+import { Alarm, TIMER_MS_MAX } from "./alarm";
+import { idOf, jobIdMessage, refuseUnknown, whole } from "./entry";
+import { NoOutcome, WaitTimeout, WeirError } from "./errors";
+import type { EntryId__Output } from "./generated/weir/v1/EntryId";
+import type { GetJobsResponse__Output } from "./generated/weir/v1/GetJobsResponse";
+import type { Job__Output } from "./generated/weir/v1/Job";
+import { JobState } from "./job-state";
+import type { Nodes } from "./nodes";
+import type { Names } from "./worker";
+
+const IDS_MAX = 1000;
+const INTERVAL_MS_MIN = 4;
+const INTERVAL_MS_MAX = 256;
+
+/** The least time that a wait allows for reading its job, so that even one without any time finds a job that has ended. */
+const FIRST_READ_MS = 1000;
+
+const OPEN = new Set(["JOB_STATE_WAITING", "JOB_STATE_RUNNING", "JOB_STATE_RETRYING", "JOB_STATE_PARKED"]);
+
+export interface WaitOptions {
+  /** By default there is no limit. */
+  timeoutMs?: number | undefined;
+  /** Ends the wait with its reason. The job goes on. */
+  signal?: AbortSignal | undefined;
+}
+
+interface Wait {
+  id: EntryId__Output;
+  beganAt: number;
+  timeoutMs: number;
+  isOver: boolean;
+  resolve(state: JobState): void;
+  reject(error: unknown): void;
+}
+
+/** The running loops of each client, by the names of stream and group. */
+const loops = new WeakMap<Nodes, Map<string, Waits>>();
+
+/** The first of these jobs: at least one. */
+export async function readJobs(nodes: Nodes, names: Names, ids: EntryId__Output[]): Promise<[Job__Output, ...Job__Output[]]> {
+  const { jobs } = await nodes.call<GetJobsResponse__Output>((node, ...rest) => node.groups.getJobs({ ...names, ids }, ...rest), true);
+  return jobs as [Job__Output, ...Job__Output[]];
+}
+
+export async function waitFor(nodes: Nodes, names: Names, id: string, { timeoutMs, signal, ...rest }: WaitOptions): Promise<JobState> {
+  refuseUnknown(rest);
+  signal?.throwIfAborted();
+  const limitMs = timeoutMs === undefined ? Infinity : whole("timeoutMs", timeoutMs);
+  const wait: Wait = { id: jobIdMessage(id), beganAt: performance.now(), timeoutMs: limitMs, isOver: false, resolve() {}, reject() {} };
+  const outcome = new Promise<JobState>((resolve, reject) => Object.assign(wait, { resolve, reject }));
+  const timer = limitMs > TIMER_MS_MAX ? undefined : setTimeout(() => timeOut(wait), Math.max(limitMs, FIRST_READ_MS));
+  const abort = () => wait.reject(signal?.reason);
+  signal?.addEventListener("abort", abort);
+  waitsOf(nodes, names).add(wait, 0);
+  try {
+    return await outcome;
+  } finally {
+    wait.isOver = true;
+    clearTimeout(timer);
+    signal?.removeEventListener("abort", abort);
+  }
+}
+
+function timeOut(wait: Wait): void {
+  wait.reject(new WaitTimeout(idOf(wait.id), wait.timeoutMs));
+}
+
+function waitsOf(nodes: Nodes, names: Names): Waits {
+  const byGroup = loops.get(nodes) ?? new Map<string, Waits>();
+  const key = JSON.stringify([names.stream, names.group]);
+  const waits = byGroup.get(key) ?? new Waits(nodes, names, () => byGroup.delete(key));
+  loops.set(nodes, byGroup.set(key, waits));
+  return waits;
+}
+
+class Waits {
+  readonly #byDueAt = new Map<number, Wait[]>();
+  readonly #alarm = new Alarm(() => void this.#readDue());
+  #isReading = false;
+
+  constructor(private readonly nodes: Nodes, private readonly names: Names, private readonly onIdle: () => void) {}
+
+  add(wait: Wait, dueAt: number): void {
+    const waits = this.#byDueAt.get(dueAt) ?? [];
+    waits.push(wait);
+    this.#byDueAt.set(dueAt, waits);
+    if (!this.#isReading) this.#alarm.ringBy(dueAt);
+  }
+
+  async #readDue(): Promise<void> {
+    const now = performance.now();
+    const times = [...this.#byDueAt.keys()].filter((at) => at <= now);
+    const due = times.flatMap((at) => this.#byDueAt.get(at) ?? []).filter((wait) => !wait.isOver);
+    for (const at of times) this.#byDueAt.delete(at);
+    this.#isReading = true;
+    while (due.length > 0) await this.#readFirst(due);
+    this.#isReading = false;
+    if (this.#byDueAt.size === 0) this.onIdle();
+    else this.#alarm.ringBy(Math.min(...this.#byDueAt.keys()));
+  }
+
+  /** Removes from `due` the waits that it has dealt with. */
+  async #readFirst(due: Wait[]): Promise<void> {
+    try {
+      const jobs = await readJobs(this.nodes, this.names, due.slice(0, IDS_MAX).map((wait) => wait.id));
+      for (const [at, wait] of due.splice(0, jobs.length).entries()) this.#note(wait, jobs[at] as Job__Output);
+    } catch (error) {
+      for (const wait of due.splice(0)) {
+        if (error instanceof WeirError && error.isTemporary) this.#readLater(wait);
+        else wait.reject(error);
+      }
+    }
+  }
+
+  #note(wait: Wait, job: Job__Output): void {
+    if (job.keepsOutcomes && OPEN.has(job.state)) {
+      if (performance.now() - wait.beganAt >= wait.timeoutMs) timeOut(wait);
+      else this.#readLater(wait);
+      return;
+    }
+    const state = new JobState(job);
+    if (state.hasEnded) wait.resolve(state);
+    else if (job.keepsOutcomes) wait.reject(new NoOutcome(`the group doesn't have job ${state.id}, and has no outcome of it`));
+    else wait.reject(new NoOutcome("the group keeps no outcomes; declare it with `keepOutcomesMs`"));
+  }
+
+  #readLater(wait: Wait): void {
+    const now = performance.now();
+    const wantedMs = Math.min(Math.max((now - wait.beganAt) / 8, INTERVAL_MS_MIN), INTERVAL_MS_MAX);
+    const intervalMs = 2 ** Math.ceil(Math.log2(wantedMs));
+    this.add(wait, (Math.floor(now / intervalMs) + 1) * intervalMs);
+  }
+}

@@ -1,0 +1,84 @@
+// The states, results and cancellation of jobs.
+
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const { test } = require("node:test");
+const { JobFailed, NoOutcome, WaitTimeout } = require("weir-client");
+const { temporaryServer } = require("weir-client/testing");
+
+const HOUR_MS = 3_600_000;
+
+test("a result is kept as JSON, or is dropped with a warning", async (t) => {
+  const { client } = await temporaryServer(t);
+  const returned = [undefined, { text: "Köln", big: 2n ** 60n }, "x".repeat(9000), new Map([["a", 1]])];
+  const group = await client.group("jobs", "g").declare({ keepOutcomesMs: HOUR_MS, priorityBy: "level" });
+  const ids = await client.appendAll("jobs", returned.map((_, n) => ({ n, level: n + 1 })));
+  const stop = new AbortController();
+  const warnings = [];
+  const working = group.work((job) => returned[job.json("n")], { signal: stop.signal, warn: (it) => warnings.push(it) });
+  const states = await Promise.all(ids.map((id) => group.wait(id)));
+  stop.abort();
+  await working;
+  assert.deepEqual(states.map((it) => it.result), [undefined, returned[1], undefined, undefined]);
+  assert.deepEqual(states.map((it) => it.resultDropped), [false, false, true, true]);
+  assert.match(warnings.join("\n"), /cannot be stored as JSON.*\n.*9002 bytes/);
+});
+
+test("a wait fails if its time is over, or no outcome can come", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare();
+  const id = await client.append("jobs", { n: 1 });
+  await assert.rejects(group.wait(id), /keepOutcomesMs/);
+  await group.declare({ keepOutcomesMs: HOUR_MS });
+  await assert.rejects(group.wait(id, { timeoutMs: 20 }), WaitTimeout);
+  await assert.rejects(group.wait(id, { signal: AbortSignal.timeout(20) }), { name: "TimeoutError" });
+  await assert.rejects(group.wait("1-1"), NoOutcome);
+  assert.equal((await group.cancel(id, { reason: "withdrawn" })).waitsFor, "consumer");
+  await assert.rejects(group.cancel(Number.parseInt(id, 10)), /no id of a job/);
+  await assert.rejects(group.wait(id, 200), /must be an object/);
+  const state = await group.wait(id, { timeoutMs: 0 });
+  assert.throws(() => state.result, new JobFailed(`job ${id} is cancelled: withdrawn`));
+});
+
+test("each job of a batch gets its result, however large they are together", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare({ keepOutcomesMs: HOUR_MS });
+  const ids = await client.appendAll("jobs", Array.from({ length: 700 }, (_, n) => ({ n })));
+  const stop = new AbortController();
+  const results = (jobs) => jobs.map(async (job) => job.get("n").padStart(8000, "0"));
+  const working = group.workInBatches(results, { size: 700, maxWaitMs: HOUR_MS, signal: stop.signal });
+  const states = await Promise.all(ids.map((id) => group.wait(id)));
+  stop.abort();
+  await working;
+  assert.deepEqual(states.map((it) => Number(it.result)), [...ids.keys()]);
+});
+
+test("a cancelled handler is told without an extension, and keeps its key", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare({ ackWaitMs: HOUR_MS, orderBy: "key" });
+  const [first] = await client.appendAll("jobs", [{ key: "a" }, { key: "a" }]);
+  const stop = new AbortController();
+  const said = [];
+  const handle = async (job) => {
+    if (job.id !== first) return stop.abort(said.push("next"));
+    const [found] = await Promise.all([group.cancel(job.id), once(job.signal, "abort")]);
+    said.push(found.name, (await group.depth()).pending);
+  };
+  await group.work(handle, { concurrency: 2, signal: stop.signal, warn() {} });
+  assert.deepEqual(said, ["running", 0, "next"]);
+});
+
+test("a draining worker tells a cancelled handler, too", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare({ ackWaitMs: HOUR_MS });
+  await client.append("jobs", { n: 1 });
+  const stop = new AbortController();
+  let reason;
+  const handle = async (job) => {
+    stop.abort();
+    await Promise.all([group.cancel(job.id), once(job.signal, "abort")]);
+    reason = job.signal.reason;
+  };
+  await group.work(handle, { signal: stop.signal, drainTimeoutMs: HOUR_MS, warn() {} });
+  assert.match(reason.message, /cancelled/);
+});
