@@ -89,6 +89,7 @@ simulation() {
     local planted=$!
     WEIR_SIM=$built/sim nice -n 5 scripts/sim "${runs[@]}" --jobs "$jobs"
     WEIR_SIM=$built/sim nice -n 5 scripts/sim --queue "${mode_runs[@]}" --jobs "$jobs"
+    WEIR_SIM=$built/sim nice -n 5 scripts/sim --outcomes "${mode_runs[@]}" --jobs "$jobs"
     WEIR_SIM=$built/sim nice -n 5 scripts/sim --liveness "${mode_runs[@]}" --jobs "$jobs"
     wait $planted
 }

@@ -5,6 +5,7 @@
 //! within [`SLACK_MS`].
 
 mod charges;
+pub mod outcomes;
 mod shares;
 #[cfg(test)]
 mod tests;

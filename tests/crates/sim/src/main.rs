@@ -68,6 +68,9 @@ struct Arguments {
     /// Simulate one queue with workers of all kinds, and judge how its jobs are treated.
     #[arg(long, conflicts_with = "faults")]
     queue: bool,
+    /// As --queue, with priorities and cancellations, and judge how the jobs end.
+    #[arg(long, conflicts_with_all = ["faults", "queue", "liveness"])]
+    outcomes: bool,
     /// Give all nodes but a majority faults that never end, and judge that the majority serves.
     #[arg(long, conflicts_with_all = ["faults", "queue"])]
     liveness: bool,
@@ -102,9 +105,10 @@ fn kind(name: &str) -> anyhow::Result<Kind> {
 
 impl Arguments {
     fn mode(&self) -> Mode {
-        match (self.queue, self.liveness) {
-            (true, _) => Mode::Queue,
-            (_, true) => Mode::Liveness,
+        match self {
+            Self { queue: true, .. } => Mode::Queue,
+            Self { outcomes: true, .. } => Mode::Outcomes,
+            Self { liveness: true, .. } => Mode::Liveness,
             _ => Mode::Safety,
         }
     }

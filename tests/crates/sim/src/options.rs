@@ -65,6 +65,8 @@ pub(crate) enum Mode {
     Safety,
     /// See [`crate::queue`].
     Queue,
+    /// As `Queue`, with another judge.
+    Outcomes,
     /// See [`crate::liveness`].
     Liveness,
 }
@@ -75,6 +77,7 @@ impl Mode {
         match self {
             Self::Safety => None,
             Self::Queue => Some("queue"),
+            Self::Outcomes => Some("outcomes"),
             Self::Liveness => Some("liveness"),
         }
     }

@@ -75,7 +75,9 @@ pub(crate) fn run(seed: u64, chosen: &Overrides, shown: bool) -> thread::Result<
         let trace = Trace::new(shown);
         let options = Options::draw(seed, &*entropy, chosen);
         match chosen.mode {
-            Mode::Queue => return queue::run(options, entropy, trace).await,
+            Mode::Queue | Mode::Outcomes => {
+                return queue::run(options, chosen.mode, entropy, trace).await;
+            }
             Mode::Liveness => return liveness::run(options, entropy, trace).await,
             Mode::Safety => {}
         }

@@ -105,3 +105,24 @@ fn unjust_shares_are_found() {
         }
     });
 }
+
+#[test]
+fn an_outcome_must_agree_with_the_replies_and_a_cancelled_job_stays_undelivered() {
+    use outcomes::{Cancellation, Ends};
+    let mut history = just_history();
+    history.jobs[0].finished_ms = Some(1100);
+    let violations = |cancelled_ms, found: &str, states: [&str; 2]| {
+        let cancellations =
+            vec![Cancellation { job: 1, found: Some((cancelled_ms, found.to_owned())) }];
+        let last_states = states.map(str::to_owned).into_iter().enumerate().collect();
+        outcomes::check(&history, &Ends { cancellations, last_states, ..Ends::default() }).concat()
+    };
+    assert_eq!(violations(2050, "running", ["done", "cancelled"]), "");
+    assert!(violations(2050, "running", ["done", "done"]).contains("but it was cancelled"));
+    assert!(
+        violations(2050, "running", ["unknown", "cancelled"]).contains("but it was acknowledged")
+    );
+    assert!(violations(2050, "unknown", ["done", "unknown"]).contains("not trimmed"));
+    assert!(violations(1000, "retrying", ["done", "cancelled"]).contains("is delivered at 2000"));
+    assert!(violations(2050, "waiting", ["done", "cancelled"]).contains("is delivered at 2000"));
+}

@@ -51,8 +51,8 @@ impl Operator {
         }
     }
 
-    /// Lets the workers finish under a policy that gives bad jobs up.
-    pub(super) async fn finish(&mut self) {
+    /// Lets the workers finish under a policy that gives bad jobs up. Returns the ids of the dead letters.
+    pub(super) async fn finish(&mut self) -> Vec<String> {
         self.note_dead_letters().await;
         let last = self.world.history.lock().policies.last().and_then(|(_, it)| it.deliveries_max);
         let deliveries_max = last.or(Some(2));
@@ -74,8 +74,9 @@ impl Operator {
             assert!(Instant::now() < deadline, "jobs are left: {groups:?}");
             sleep(Duration::from_secs(1)).await;
         }
-        self.note_dead_letters().await;
+        let dead_letters = self.note_dead_letters().await;
         self.until("in the same state", Cluster::has_equal_replicas).await;
+        dead_letters
     }
 
     async fn ask(&self, lines: &[&str]) -> Value {
@@ -107,17 +108,21 @@ impl Operator {
         };
         let delays = world.one_of(&["", "", "BACKOFF 0,500", "BACKOFF 2000 JITTER 20"]);
         let rate = world.one_of(&["", "", "RATE 10 500"]);
-        self.set_policy(policy, &format!("{keys} {delays} {rate} MAXBACKLOG 150")).await;
+        // The keys 1 to 5 are levels, and all others count as 3.
+        let may_have_levels = world.has_outcomes() && !keys.starts_with("ORDERBY");
+        let levels = if may_have_levels { world.one_of(&["", "PRIORITYBY key"]) } else { "" };
+        self.set_policy(policy, &format!("{keys} {levels} {delays} {rate} MAXBACKLOG 150")).await;
     }
 
     async fn set_policy(&self, policy: Policy, others: &str) {
         let option =
             |name, value: Option<u64>| value.map(|it| format!("{name} {it}")).unwrap_or_default();
         let request = format!(
-            "XGROUP SETPOLICY {STREAM} {GROUP} ACKWAIT {} DEADLETTER {DEAD_LETTERS} {} {} {others}",
+            "XGROUP SETPOLICY {STREAM} {GROUP} ACKWAIT {} DEADLETTER {DEAD_LETTERS} {} {} {} {others}",
             policy.ack_wait_ms,
             option("MAXDELIVER", policy.deliveries_max),
             option("MAXPENDING", policy.pending_max),
+            option("KEEPOUTCOMES", self.world.has_outcomes().then_some(86_400_000)),
         );
         self.world.trace.note(&request);
         self.world.history.lock().policies.push((self.world.now_ms(), policy));

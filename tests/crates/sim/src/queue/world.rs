@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use crate::connection::Connection;
 use crate::machine::Process;
+use crate::options::Mode;
 use crate::pipe::Delay;
 use crate::trace::Trace;
 
@@ -60,6 +61,7 @@ impl Behaviour {
 
 /// What the producer, the workers and the operator share.
 pub(super) struct World {
+    mode: Mode,
     pub(super) entropy: Arc<SeededEntropy>,
     pub(super) trace: Trace,
     pub(super) delay: Delay,
@@ -68,6 +70,8 @@ pub(super) struct World {
     pub(super) history: Mutex<History>,
     /// By the number of the job.
     pub(super) behaviours: Mutex<Vec<Behaviour>>,
+    /// The number and the id of each job whose append was acknowledged.
+    pub(super) ids: Mutex<Vec<(usize, String)>>,
     /// Set when jobs are no longer added, and workers no longer freeze.
     pub(super) is_ending: AtomicBool,
     /// Asks the producer for a burst.
@@ -75,8 +79,10 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(entropy: Arc<SeededEntropy>, trace: Trace, delay: Delay) -> Self {
+    pub(super) fn new(mode: Mode, entropy: Arc<SeededEntropy>, trace: Trace, delay: Delay) -> Self {
         Self {
+            mode,
+            ids: Mutex::default(),
             entropy,
             trace,
             delay,
@@ -86,6 +92,10 @@ impl World {
             is_ending: AtomicBool::new(false),
             burst: Notify::new(),
         }
+    }
+
+    pub(super) fn has_outcomes(&self) -> bool {
+        self.mode == Mode::Outcomes
     }
 
     pub(super) fn now_ms(&self) -> u64 {
@@ -155,7 +165,8 @@ impl World {
             deliveries: Vec::new(),
         });
         let reply = self.ask(&[&format!("XADD {STREAM} * job {number} key {key}")]).await;
-        if reply.is_some_and(|reply| reply.as_error().is_none()) {
+        if let Some(Value::Bulk(id)) = reply {
+            self.ids.lock().push((number, String::from_utf8_lossy(&id).into_owned()));
             self.trace.note(format_args!("job {number} is added: key {key}, {behaviour:?}"));
             self.history.lock().jobs[number].added_ms = Some(self.now_ms());
         }
