@@ -12,6 +12,7 @@ pub mod cycle;
 mod events;
 pub mod groups;
 pub mod history;
+pub mod job_options;
 pub mod libraries;
 pub mod long_stream;
 pub mod measured;

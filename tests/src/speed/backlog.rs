@@ -78,6 +78,15 @@ const CASES: &[Case] = &[
         nack: None,
         changes: &["XTRIM jobs MAXLEN 1000", "XGROUP SETPOLICY jobs g ACKWAIT 1000"],
     },
+    Case {
+        name: "PRIORITYBY, then FAIRBY",
+        policy: " PRIORITYBY key MAXPENDING 1000",
+        nack: None,
+        changes: &[
+            "XGROUP SETPOLICY jobs g PRIORITYBY key FAIRBY key KEEPOUTCOMES 3600000",
+            DELETE_WORKER,
+        ],
+    },
 ];
 
 /// Runs the cases whose names contain one of `names`, or all. Also returns the number of elections.
@@ -186,7 +195,7 @@ fn drain(client: &mut Client) -> Result<()> {
 }
 
 /// Returns the ids of the next jobs.
-fn read(client: &mut Client) -> Result<Vec<String>> {
+pub(super) fn read(client: &mut Client) -> Result<Vec<String>> {
     let reply = client.ask(READ);
     ensure!(reply.as_error().is_none(), "{READ}: {reply}");
     let entries = items(&reply).iter().flat_map(|stream| items(&items(stream)[1]));

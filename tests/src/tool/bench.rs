@@ -12,7 +12,8 @@ use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{
     Plan, Side, Table, backlog, brokers, chart, commands, comparison, conditions, cycle, groups,
-    libraries, long_stream, production, queue, range, scale, shared, tell, volume, wake,
+    job_options, libraries, long_stream, production, queue, range, scale, shared, tell, volume,
+    wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
@@ -22,7 +23,7 @@ use tests::speed::{
 /// Redis with `WAITAOF` takes part in the comparison of appends. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but backlog, history, volume, scale, shared, libraries and brokers]
+    /// What to measure, separated by commas [default: all but backlog, jobs, history, volume, scale, shared, libraries and brokers]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -49,7 +50,7 @@ pub(crate) struct Arguments {
     /// Streams that appends are spread over
     #[arg(long, default_value_t = 8)]
     streams: usize,
-    /// Jobs of the backlog, or entries of the long stream, where 100,000,000 take ten minutes and 15 GB of disk
+    /// Jobs of the backlog and of the cases of jobs, or entries of the long stream, where 100,000,000 take ten minutes and 15 GB of disk
     #[arg(long, default_value_t = 1_000_000)]
     entries: usize,
     /// Size of the history or the volume, in units of 1,000,000,000 bytes [default: 4 and 1]
@@ -123,6 +124,8 @@ enum What {
     Scale,
     /// Jobs back up under each policy, which is then changed: the longest pause of another stream.
     Backlog,
+    /// What outcomes and priorities cost.
+    Jobs,
     /// Many groups on one stream.
     Groups,
     /// Every stream command.
@@ -140,6 +143,7 @@ impl Arguments {
             [] => !matches!(
                 what,
                 What::Backlog
+                    | What::Jobs
                     | What::History
                     | What::Volume
                     | What::Scale
@@ -179,6 +183,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         [What::History] => return Ok(show(&measure_history(arguments)?, arguments.json)?),
         [What::Volume] => return Ok(show(&volume::run(arguments.bytes_or(1.0))?, arguments.json)?),
         [What::Backlog] => return measure_backlog(arguments),
+        [What::Jobs] => return Ok(show(&job_options::run(arguments.entries)?, arguments.json)?),
         [What::Scale] => return measure_scale(arguments),
         _ => {}
     }
@@ -224,6 +229,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 measure_backlog(arguments)?;
                 continue;
             }
+            What::Jobs => job_options::run(arguments.entries)?,
             What::Groups => groups::run(&plan)?,
             What::Commands if arguments.at_leader => {
                 let sides: Vec<Side> = sides.iter().map(Side::at_leader).collect();

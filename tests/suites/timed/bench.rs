@@ -11,7 +11,8 @@ use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{self, Plan, Requests, Side, Table, prepare};
 use tests::speed::{
-    backlog, commands, comparison, conditions, cycle, groups, long_stream, production, range, wake,
+    backlog, commands, comparison, conditions, cycle, groups, job_options, long_stream, production,
+    range, wake,
 };
 
 /// The length of a measurement, in which some replies must arrive.
@@ -70,6 +71,11 @@ fn every_load_runs_on_both_servers_and_every_stream_command_is_measured() {
 fn a_backlog_is_built_changed_and_worked_off_under_each_policy() {
     let (table, elections_count) = backlog::run(2000, &[]).unwrap();
     assert!(!table.rows.is_empty() && elections_count == 0, "{}", table.text());
+}
+
+#[test]
+fn outcomes_and_priorities_are_measured() {
+    assert_figures(&job_options::run(2000).unwrap(), "jobs/s");
 }
 
 #[test]
