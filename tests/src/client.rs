@@ -184,7 +184,15 @@ pub fn texts(reply: &Value) -> Vec<String> {
 /// # Errors
 /// Nothing answers there, or the answer is not HTTP.
 pub fn http_get(address: &str, path: &str) -> io::Result<(u16, String)> {
-    http_get_within(timeouts::bound(REPLY_TIMEOUT), address, path)
+    http_request(address, "GET", path)
+}
+
+/// As [`http_get`], with any method and no body.
+///
+/// # Errors
+/// As [`http_get`].
+pub fn http_request(address: &str, method: &str, path: &str) -> io::Result<(u16, String)> {
+    http_within(timeouts::bound(REPLY_TIMEOUT), address, method, path)
 }
 
 /// As [`http_get`], for a node that may hang. It gives up so soon that a busy machine can make it fail, so the caller must
@@ -193,13 +201,18 @@ pub fn http_get(address: &str, path: &str) -> io::Result<(u16, String)> {
 /// # Errors
 /// As [`http_get`].
 pub(crate) fn http_probe(address: &str, path: &str) -> io::Result<(u16, String)> {
-    http_get_within(Duration::from_secs(2), address, path)
+    http_within(Duration::from_secs(2), address, "GET", path)
 }
 
-fn http_get_within(limit: Duration, address: &str, path: &str) -> io::Result<(u16, String)> {
+fn http_within(
+    limit: Duration,
+    address: &str,
+    method: &str,
+    path: &str,
+) -> io::Result<(u16, String)> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(limit))?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
+    write!(stream, "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
     let mut text = String::new();
     stream.read_to_string(&mut text)?;
     let parsed = text

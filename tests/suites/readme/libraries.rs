@@ -2,6 +2,7 @@
 //! group. Also runs the tests of the first two, and the program of the README. See `tests/clients/libraries`.
 
 mod defaults;
+mod documents;
 mod log;
 mod payloads;
 mod producers;
