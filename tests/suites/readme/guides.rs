@@ -23,9 +23,10 @@ const WITH_OWN_TESTS: [&str; 6] =
     ["browsers", "coming-from-redis", "import", "redis-workers", "testing", "workers"];
 
 /// The pages of the reference whose commands show their replies, each with the number of those replies.
-const REFERENCE_PAGES: [(&str, usize); 4] = [
+const REFERENCE_PAGES: [(&str, usize); 5] = [
     ("docs/reference/appends.md", 4),
     ("docs/reference/groups.md", 3),
+    ("docs/reference/jobs.md", 3),
     ("docs/reference/retention.md", 3),
     ("docs/reference/schedules.md", 8),
 ];
