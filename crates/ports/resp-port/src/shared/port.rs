@@ -239,12 +239,12 @@ impl PortState {
         self.record_each(spec, std::iter::once(*args), failed_count, *took, client);
     }
 
-    /// Adds requests that were answered together to the statistics, and to the slow log and LATENCY if they
-    /// took long enough. Unlike [`PortState::record`], it does not write to the audit log.
+    /// Adds requests that were answered together to the statistics. If they took long enough, the first one goes
+    /// into the slow log and LATENCY for all of them. Unlike [`PortState::record`], it does not write to the audit log.
     pub(crate) fn record_each<'a>(
         &self,
         spec: &'static Spec,
-        requests: impl Iterator<Item = &'a [Bytes]> + Clone,
+        mut requests: impl Iterator<Item = &'a [Bytes]> + Clone,
         failed_count: usize,
         took: Duration,
         client: &Client,
@@ -257,20 +257,19 @@ impl PortState {
         let us = took.as_micros();
         let ms = took.as_millis();
         let settings = &self.settings;
-        if us >= settings.slow_us.get().into() && redact::may_show(spec) {
-            let at_ms = self.clock.wall_ms();
-            let client_name = client.name();
-            for args in requests {
-                let slow = SlowRequest {
-                    id: 0,
-                    at_ms,
-                    took,
-                    args: redact::for_slow_log(args),
-                    client_address: client.address,
-                    client_name: client_name.clone(),
-                };
-                self.slow_log.push(slow, settings.slow_count_max.get());
-            }
+        if us >= settings.slow_us.get().into()
+            && redact::may_show(spec)
+            && let Some(first) = requests.next()
+        {
+            let slow = SlowRequest {
+                id: 0,
+                at_ms: self.clock.wall_ms(),
+                took,
+                args: redact::for_slow_log(first),
+                client_address: client.address,
+                client_name: client.name(),
+            };
+            self.slow_log.push(slow, settings.slow_count_max.get());
         }
         let threshold_ms = settings.latency_ms.get();
         if threshold_ms > 0 && ms >= threshold_ms.into() {

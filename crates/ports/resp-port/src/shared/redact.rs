@@ -44,7 +44,7 @@ pub(crate) fn may_have_password(error: &SyntaxError) -> bool {
 }
 
 /// Shortens a request's arguments for the slow log, and encodes them as a RESP array. If arguments are omitted,
-/// the last element says how many. With pipelining every request may count as slow, so this allocates only
+/// the last element says how many. Under load every request may count as slow, so this allocates only
 /// once.
 pub(crate) fn for_slow_log(args: &[Bytes]) -> BytesMut {
     let is_cut = args.len() > limits::SLOW_ARGS_MAX;

@@ -259,7 +259,7 @@ pub(super) static SLOWLOG: &[Row] = &[
     row("GET", -2, NoKeys, ADMIN, Local(slowlog::get),
         &doc(DocGroup::Server, "2.2.12", "O(N) in the number of returned entries", "Returns the newest entries of the slow log.")
             .with_syntax("[<count>]")
-            .with_differences("times include the wait for the disks of a majority.")),
+            .with_differences("times include the wait for the disks of a majority. The consecutive XADDs of a pipeline that are stored together have one entry, that of the first.")),
     help(slowlog::help),
     row("LEN", 2, NoKeys, ADMIN, Local(slowlog::count),
         &doc(DocGroup::Server, "2.2.12", "O(1)", "Returns the number of entries in the slow log.")),

@@ -79,6 +79,27 @@ async fn a_slow_request_is_in_the_slow_log_and_in_latency() {
 }
 
 #[tokio::test]
+async fn joined_appends_have_one_entry_in_the_slow_log() {
+    let server = TestServer::open();
+    server.shards.update_status(|status| status.format = base::Format::NEWEST);
+    let mut client = server.client().await;
+    server.shards.hold();
+    client.send(["XADD s * a 1", "XADD s * a 2", "XADD s * a 3"].map(request).concat()).await;
+    server.wait_for_held(1).await;
+    server.clock.advance(Duration::from_millis(20));
+    server.shards.answer_held();
+    server.shards.release();
+    for sequence in 0..3 {
+        assert!(client.reply_text().await.ends_with(&format!("-{sequence}'")));
+    }
+    let slow = client.call("SLOWLOG GET").await;
+    assert!(
+        slow.starts_with("*1[*6[:0, :1700000000, :20000, *5['XADD', 's', '*', 'a', '1']"),
+        "{slow}"
+    );
+}
+
+#[tokio::test]
 async fn unsupported_commands_get_an_error_with_the_reason() {
     let server = TestServer::open();
     let mut client = server.client().await;
