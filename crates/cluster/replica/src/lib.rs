@@ -21,4 +21,5 @@ pub mod runtime;
 pub mod snapshot;
 pub mod state;
 pub mod state_machine;
+mod steps;
 pub mod term_history;

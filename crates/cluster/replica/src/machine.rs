@@ -56,6 +56,12 @@ pub trait Machine: Send + 'static {
     /// stays readable in the machine until [`Machine::switched`].
     fn checkpoint(&mut self) -> Contents;
 
+    /// Does some of the work of [`Machine::switched`] ahead of it, taking only a short time. Returns false if there was
+    /// none left.
+    fn release_some(&mut self) -> bool {
+        false
+    }
+
     /// The contents of the last checkpoint are in the store: the machine may release what it kept
     /// only for reading.
     fn switched(&mut self);

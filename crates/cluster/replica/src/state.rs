@@ -16,7 +16,7 @@ use base::{Feature, NodeId, ShardId};
 use bytes::Bytes;
 use journal::Journal;
 use openraft::EntryPayload;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use shard_api::format::InUse;
 use store::{CheckpointNumber, Store};
 use streams::error::Fault;
@@ -33,6 +33,7 @@ use crate::parts::with_all_parts;
 use crate::root_meta::RootMeta;
 use crate::runtime::offload::Offload;
 use crate::runtime::types::{Applied, Entry, LogId, SnapshotMeta, StoredMembership, is_quorum};
+use crate::steps::in_steps;
 use crate::term_history::TermHistory;
 
 mod apply_times;
@@ -463,6 +464,7 @@ impl Replica {
     pub fn switched(&self, number: CheckpointNumber, meta: &Bytes) -> Result<(), Broken> {
         let snapshot = RootMeta::decode(meta)?.snapshot;
         let checkpoint = snapshot.last_log_id;
+        in_steps(&self.state, |state| state.machine.release_some());
         let mut state = self.state.lock();
         state.in_progress = None;
         state.in_progress_bytes = 0;
@@ -472,11 +474,7 @@ impl Replica {
         drop(state);
         (self.report_dirty)(dirty);
         self.report_checkpoint(checkpoint);
-        let mut state = self.state.lock();
-        while state.machine.shrink() {
-            // Lets log entries and queries in between the steps.
-            MutexGuard::bump(&mut state);
-        }
+        in_steps(&self.state, |state| state.machine.shrink());
         Ok(())
     }
 

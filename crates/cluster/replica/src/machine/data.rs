@@ -48,6 +48,9 @@ use originals::Originals;
 use reader::BlockReader;
 pub use source::{BlockCache, Source};
 
+/// The most blocks of a checkpoint that move into the cache while the shard's lock is held once: about 1 MiB.
+const RELEASED_BLOCKS_MAX: usize = 256;
+
 /// A data shard's state machine.
 pub struct Data {
     state: State,
@@ -345,6 +348,12 @@ impl Data {
     fn resolve(&self, reply: Reply<EntryRef>) -> Result<Reply<Entry>, Broken> {
         self.blocks.open(|blocks| self.state.resolve(blocks, reply))
     }
+
+    fn move_to_cache(&mut self, released: streams::Released) {
+        self.originals.release(&released);
+        self.cursors.switched(&self.state, &released);
+        self.blocks.cache_released(released);
+    }
 }
 
 /// Loads a shard's state from a checkpoint's header and parts. Every stream that can be evicted from
@@ -443,11 +452,14 @@ impl Machine for Data {
         }
     }
 
+    fn release_some(&mut self) -> bool {
+        self.state.release_blocks(RELEASED_BLOCKS_MAX).map(|it| self.move_to_cache(it)).is_some()
+    }
+
     fn switched(&mut self) {
         let released = self.state.release();
-        self.originals.release(&released);
-        self.cursors.switched(&self.state, &released);
-        self.blocks.switched(released);
+        self.blocks.epoch.switches += 1;
+        self.move_to_cache(released);
         self.memory.set_held(self.state.held_bytes());
     }
 

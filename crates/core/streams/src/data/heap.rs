@@ -1,7 +1,7 @@
 //! Estimates what containers take on the heap, in constant time. `tests/shard/memory.rs` compares the sums
 //! with a counting allocator.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A node of the standard library's B-tree has room for this many items, and a header of `NODE_HEADER_BYTES`.
 const NODE_ITEMS: usize = 11;
@@ -60,6 +60,12 @@ impl<T> HeapBytes for BTreeSet<T> {
 }
 
 impl<T> HeapBytes for Vec<T> {
+    fn heap_bytes(&self) -> usize {
+        self.capacity() * size_of::<T>()
+    }
+}
+
+impl<T> HeapBytes for VecDeque<T> {
     fn heap_bytes(&self) -> usize {
         self.capacity() * size_of::<T>()
     }

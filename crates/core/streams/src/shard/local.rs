@@ -1,6 +1,7 @@
 //! What a replica knows beside the state that all replicas have. Commands can add to it, but can't see its fields.
 
 use std::cell::Cell;
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 
@@ -29,7 +30,7 @@ pub(super) struct Local {
     pub(super) dropped_prefixes: Vec<Bytes>,
     pub(super) dirty: Dirty,
     /// The blocks in the last checkpoint, which stay in memory until the store has them.
-    pub(super) awaiting_release: Vec<BlockKey>,
+    pub(super) awaiting_release: VecDeque<BlockKey>,
     /// The streams in the last checkpoint, which become evictable once the store has them.
     pub(super) frozen: Vec<StreamNumber>,
 }

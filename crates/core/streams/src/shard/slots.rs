@@ -179,8 +179,9 @@ impl State {
         new.keys.upkeep = self.keys.upkeep.extract_if(.., |it| departs(it)).collect();
         new.local.changed = self.local.changed.extract_if(.., |it| departs(it)).collect();
         new.local.frozen = self.local.frozen.extract_if(.., |it| departs(it)).collect();
-        new.local.awaiting_release =
-            self.local.awaiting_release.extract_if(.., |it| departs(&it.stream)).collect();
+        let awaiting = std::mem::take(&mut self.local.awaiting_release).into_iter();
+        (new.local.awaiting_release, self.local.awaiting_release) =
+            awaiting.partition(|it| departs(&it.stream));
         // The new shard goes on by the rules that its keys had.
         new.set_rules(self.rules);
         self.charges = self.charges - new.charges;

@@ -76,8 +76,7 @@ impl BlockReader {
 
     /// After a checkpoint, moves the blocks, pages and timetable parts that the state has released into
     /// the cache.
-    pub(super) fn switched(&mut self, released: Released) {
-        self.epoch.switches += 1;
+    pub(super) fn cache_released(&self, released: Released) {
         let blocks = released.blocks.into_iter();
         let blocks = blocks.map(|(key, block)| (Need::Block(key), Fetched::Block(block)));
         let pages = released.pages.into_iter();

@@ -60,6 +60,16 @@ impl StoredData {
     }
 
     fn checkpoint(&mut self) {
+        self.store_checkpoint();
+        while self.data.release_some() {}
+        self.data.switched();
+        while self.data.shrink() {}
+        self.since.clear();
+        while self.store.sweep(SHARD).unwrap() {}
+    }
+
+    /// Writes a checkpoint, and doesn't tell the machine that the store has it.
+    fn store_checkpoint(&mut self) {
         let contents = self.data.checkpoint();
         self.number += 1;
         let number = CheckpointNumber(self.number);
@@ -75,10 +85,6 @@ impl StoredData {
             dropped_prefixes: contents.dropped_prefixes,
         };
         self.store.switch(SHARD, switch).unwrap();
-        self.data.switched();
-        while self.data.shrink() {}
-        self.since.clear();
-        while self.store.sweep(SHARD).unwrap() {}
     }
 
     /// Restarts the machine: loads the last checkpoint and applies the later proposals again.
@@ -241,6 +247,29 @@ fn run_of(first: u64, lowest_unanswered: u64, commands: Vec<Command>) -> Command
 fn propose(first: u64, lowest_unanswered: u64, commands: Vec<Command>) -> Bytes {
     let run = run_of(first, lowest_unanswered, commands);
     Batch { stamp: Stamp { now_ms: 5 }, runs: vec![run], ..Batch::default() }.encode()
+}
+
+#[test]
+fn the_blocks_of_a_checkpoint_move_into_the_cache_in_steps_of_a_bounded_size() {
+    const BLOCK_BYTES: usize = 4096;
+    let mut kept = StoredData::new();
+    kept.data = data(&kept.store, 1 << 30);
+    let entries = vec![Texts::of(["f", &"v".repeat(BLOCK_BYTES)]); 3 * RELEASED_BLOCKS_MAX];
+    let fill = AddAll { key: "k".into(), last_id: None, producer: None, entries };
+    kept.apply(&propose(1, 1, vec![Command::AddAll(fill)]));
+    kept.store_checkpoint();
+    let mut cached = vec![0];
+    while kept.data.release_some() {
+        cached.push(kept.data.blocks.cache.bytes());
+        // Other work comes in between the steps.
+        let number = cached.len() as u64;
+        kept.apply(&propose(number, number, vec![add("a")]));
+    }
+    kept.data.switched();
+    cached.push(kept.data.blocks.cache.bytes());
+    let steps = Vec::from_iter(cached.windows(2).map(|it| it[1] - it[0]));
+    let [full, _, _, rest] = steps[..] else { panic!("{steps:?}") };
+    assert!(full < 2 * RELEASED_BLOCKS_MAX * BLOCK_BYTES && rest < full / 10, "{steps:?}");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Saving the state. Checkpoints are incremental: each contains what changed since the one before,
 //! and its cost is proportional to that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use base::planted::{Bug, is_planted};
@@ -122,15 +122,17 @@ impl State {
         parts
     }
 
-    /// Call this once the store has the last checkpoint. Returns the parts that stayed in memory only
-    /// until the store had them; from now on the state fetches them. The streams of the checkpoint
-    /// that have not changed since become evictable.
-    pub fn release(&mut self) -> Released {
+    /// Does a part of the work of [`State::release`]: it returns only blocks, at most `count_max`. `None` if no
+    /// block is left.
+    pub fn release_blocks(&mut self, count_max: usize) -> Option<Released> {
+        let awaiting = &mut self.local.awaiting_release;
+        if awaiting.is_empty() {
+            return self.departed.as_mut()?.state.release_blocks(count_max);
+        }
         let mut released = Released::default();
-        self.keys.evictable.release_pinned();
         let mut restoring: BTreeMap<_, _> =
             self.restoring.values_mut().map(|it| (it.blocks.number, &mut *it.blocks)).collect();
-        for key in std::mem::take(&mut self.local.awaiting_release) {
+        for key in awaiting.drain(..count_max.min(awaiting.len())) {
             let stream = self
                 .keys
                 .loaded
@@ -141,7 +143,17 @@ impl State {
                 released.blocks.push((key, resident.block));
             }
         }
-        restoring.values_mut().for_each(|stream| stream.release_pages(&mut released));
+        Some(released)
+    }
+
+    /// Call this once the store has the last checkpoint. Returns the parts that stayed in memory only
+    /// until the store had them; from now on the state fetches them. The streams of the checkpoint
+    /// that have not changed since become evictable.
+    pub fn release(&mut self) -> Released {
+        let mut released = self.release_blocks(usize::MAX).unwrap_or_default();
+        self.local.awaiting_release.shrink_to_fit();
+        self.keys.evictable.release_pinned();
+        self.restoring.values_mut().for_each(|it| it.blocks.release_pages(&mut released));
         for number in std::mem::take(&mut self.local.frozen) {
             let Some(key) = self.keys.loaded.get_mut(&number) else { continue };
             if let Some(stream) = key.stream_mut() {
@@ -164,7 +176,7 @@ impl State {
 }
 
 impl Key {
-    fn checkpoint(&mut self, parts: &mut CheckpointParts, awaiting: &mut Vec<BlockKey>) {
+    fn checkpoint(&mut self, parts: &mut CheckpointParts, awaiting: &mut VecDeque<BlockKey>) {
         let number = self.number;
         if self.take_change() {
             parts.put.push((PartKey::Stream(number).encode(), values::put_key(self)));
@@ -182,7 +194,7 @@ impl Key {
 }
 
 impl Stream {
-    fn checkpoint(&mut self, parts: &mut CheckpointParts, awaiting: &mut Vec<BlockKey>) {
+    fn checkpoint(&mut self, parts: &mut CheckpointParts, awaiting: &mut VecDeque<BlockKey>) {
         let number = self.number;
         self.checkpoint_index(parts);
         self.checkpoint_tail(parts);
@@ -195,7 +207,7 @@ impl Stream {
         for block in std::mem::take(&mut self.unsaved.sealed) {
             let key = BlockKey { stream: number, block };
             if let Some(block) = self.resident.mark_stored(block) {
-                awaiting.push(key);
+                awaiting.push_back(key);
                 parts.put.push((PartKey::Block(key).encode(), block.bytes().clone()));
             }
         }
