@@ -37,11 +37,11 @@ pub(crate) fn broken_scripts(root: &Path) -> Vec<String> {
     broken
 }
 
-/// Checks that the table in docs/internals/testing.md has the newest runs of tests/data/ledger.csv.
+/// Checks that the table in docs/internals/testing.md agrees with tests/data/ledger.csv.
 pub(crate) fn broken_figures(root: &Path) -> Vec<String> {
     let page = Command::new(root.join("scripts/ledger")).output().expect("scripts/ledger runs");
     let told = std::fs::read(root.join("docs/internals/testing.md")).expect("a readable page");
-    let why = "docs/internals/testing.md: not the newest runs of tests/data/ledger.csv; run `scripts/ledger --write`";
+    let why = "docs/internals/testing.md: its table differs from tests/data/ledger.csv; run `scripts/ledger --write COMMIT`";
     if page.stdout == told { Vec::new() } else { vec![why.to_owned()] }
 }
 
