@@ -228,6 +228,15 @@ impl Config {
             outside: Outside::default(),
         })
     }
+
+    /// Whether the node listens for its peers on loopback, although it tells them another address. That is
+    /// a slip, unless a proxy on this machine passes their connections on.
+    pub fn is_hidden_from_peers(&self) -> bool {
+        let advertised = self.advertised().peer;
+        let advertises_loopback = advertised.starts_with("localhost:")
+            || advertised.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+        self.node.listen.peer.ip().is_loopback() && !advertises_loopback
+    }
 }
 
 impl Listen {

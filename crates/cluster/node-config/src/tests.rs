@@ -71,6 +71,22 @@ fn a_node_that_is_not_in_the_list_is_reached_where_it_listens() {
 }
 
 #[test]
+fn a_node_is_hidden_if_it_listens_on_loopback_and_tells_its_peers_another_address() {
+    let is_hidden = |advertised: &str, listen: &str| {
+        let cluster = CLUSTER.replace("127.0.0.1:6382", advertised);
+        let node = format!("{NODE}[listen]\npeer = \"{listen}\"\n[security]\ninsecure = true\n");
+        load_with(&cluster, &node, &[]).unwrap().is_hidden_from_peers()
+    };
+    for elsewhere in ["10.9.0.1:6382", "node-1:6382"] {
+        assert!(is_hidden(elsewhere, "127.0.0.1:6382"));
+        assert!(!is_hidden(elsewhere, "0.0.0.0:6382"));
+    }
+    for here in ["127.0.0.2:6382", "[::1]:6382", "localhost:6382"] {
+        assert!(!is_hidden(here, "127.0.0.1:6382"));
+    }
+}
+
+#[test]
 fn an_unknown_key_names_the_nearest_known_one() {
     refused(
         &format!("{NODE}[limits]\nmemroy = \"1GiB\"\n"),

@@ -108,6 +108,7 @@ async fn serve(
     let link = GrpcLink::bind(config.node.listen.peer, tls, scale, threads.for_links()).await;
     let link = link.map_err(|error| ports::refused("peer", config.node.listen.peer, error))?;
     let link = Arc::new(link);
+    warn_if_hidden_from_peers(config);
     let enroller =
         Enroller::new(config, &*world.disk, &*world.entropy, &link, &problems, &pages.obstacle);
     let world_of_shards = options::world(world, link, config.node.limits.memory, &threads);
@@ -257,6 +258,17 @@ fn warn_without_password(config: &Config, access: &Access) {
             "every user of this machine"
         };
         tracing::warn!("security.password_file is not set: {who} may read and write");
+    }
+}
+
+fn warn_if_hidden_from_peers(config: &Config) {
+    if config.is_hidden_from_peers() {
+        tracing::warn!(
+            "the other nodes look for this one at {}, but listen.peer is {}, which only this machine \
+             can reach; `weir config init` writes matching files",
+            config.advertised().peer,
+            config.node.listen.peer
+        );
     }
 }
 
