@@ -4,7 +4,7 @@
 # Start: `docker compose -f cluster-config/docker-compose.yml up --build` compiles Weir, which takes minutes the first time,
 # and starts the nodes. With WEIR_PROFILE=dev in the environment it compiles in under half the time, and runs several times
 # slower. If Rust is installed, `scripts/image` builds the image instead; then omit `--build`.
-# To run an image that you already have, name it in WEIR_IMAGE, and omit `--build`, too.
+# To run an image that you already have, name it in WEIR_IMAGE, and use `--no-build`.
 # Status: `docker compose -f cluster-config/docker-compose.yml exec node-1 /weir status`.
 #
 # Ports on 127.0.0.1 of the host, for node 1, 2 and 3:
@@ -27,7 +27,6 @@
 #
 # Upgrade: run `build` instead of `up`, or change WEIR_IMAGE. Then run `up -d node-1`. Continue with the next node when
 # `/weir status` reports all nodes ready. After the last one, run `/weir upgrade finish` in a container.
-version: "3.9"
 
 x-node: &node
   image: ${WEIR_IMAGE:-weir:dev}
