@@ -127,10 +127,35 @@ package_alone() { # one machine, as it is after `dpkg -i`; then again, and gone
     [ -n "$(ls "$work/alone/var/lib/weir-backups/backups")" ] || fail "no backup has outlived the purge"
 }
 
-check_licences() { # in the archives, since a machine's dpkg may be set to leave out /usr/share/doc
+package_under_systemd() { # what the package's scripts ask of a systemctl that only takes notes
+    local root=$work/managed
+    machine managed
+    mkdir -p "$root/run/systemd/system" "$root/etc/systemd/system/multi-user.target.wants"
+    printf '#!/bin/sh\necho "$*" >>/asked\n' | install /dev/stdin "$root/usr/bin/systemctl"
+    printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
+    # Its group exists already, but not its user.
+    on managed groupadd --system weir
+    install_deb managed
+    ! grep -q restart "$root/asked" || fail "a node is restarted although policy-rc.d forbids it"
+    rm "$root/usr/sbin/policy-rc.d"
+    install_deb managed
+    grep -qx 'try-restart weir.service' "$root/asked" || fail "an upgrade doesn't restart the node"
+    local enabled=$root/etc/systemd/system/multi-user.target.wants/weir.service
+    ln -s /usr/lib/systemd/system/weir.service "$enabled"
+    on managed dpkg --remove weir >>"$work/managed.log" 2>&1 || fail "dpkg --remove"
+    grep -q '^stop .*weir.service' "$root/asked" || fail "a removal doesn't stop the node"
+    ! grep -q disable "$root/asked" && [ -L "$enabled" ] || fail "a removal disables the node"
+    on managed dpkg --purge weir >>"$work/managed.log" 2>&1 || fail "dpkg --purge"
+    [ ! -L "$enabled" ] || fail "a purge leaves the node enabled"
+}
+
+check_documents() { # in the archives, since a machine's dpkg may be set to leave out /usr/share/doc
     local root=$work/unpacked text
     dpkg-deb --extract "$package" "$root"
     tar -xzf "$tarball" -C "$root" --strip-components=1
+    for text in cluster-config/monitoring/{alerts.yml,dashboard.json} proto/weir/v1/*; do
+        cmp "$text" "$root/$text" && cmp "$text" "$root/usr/share/doc/weir/$text" || fail "a package lacks $text"
+    done
     for text in LICENSE-MIT LICENSE-APACHE packaging/THIRD-PARTY-NOTICES; do
         cmp "$text" "$root/${text##*/}" || fail "the tarball lacks $text"
         cmp "$text" "$root/usr/share/doc/weir/${text##*/}" || fail "the Debian package lacks $text"
@@ -141,7 +166,8 @@ check_licences() { # in the archives, since a machine's dpkg may be set to leave
 }
 
 package_alone
-check_licences
+package_under_systemd
+check_documents
 main_job deb
 main_job tar
 source tests/runner/image_root.sh
