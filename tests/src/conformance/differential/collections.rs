@@ -76,8 +76,9 @@ const LIST_FORMS: &[&str] = &[
     "LSET|LREM list index item",
     "LRANGE|LRANGE|LTRIM list rank rank",
     "LRANGE list 0 -1",
-    "LMOVE list list LEFT|right|up LEFT|RIGHT",
-    "RPOPLPUSH list list",
+    // Weir moves items only within a shard. Each `key` has the same tag, but a `list` may not.
+    "LMOVE key key LEFT|right|up LEFT|RIGHT",
+    "RPOPLPUSH key key",
     "TYPE|PEXPIRETIME|GET|HLEN|DEL key",
     "PEXPIREAT key 4000000000000",
     "RENAME|RENAMENX|COPY key key",
