@@ -72,10 +72,7 @@ timed() (
     source tests/runner/trials.sh
     "${lint[@]}" cargo test "${selection[@]}" --profile $profile --test timed -- --test-threads 1
 )
-documentation() {
-    "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q || return
-    [ $form != long ] || RUSTDOCFLAGS=-Dwarnings cargo doc --locked -q --workspace --no-deps --document-private-items
-}
+documentation() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile --doc -q; }
 # It has no bound on real time, so the tests beside it get more of the processor.
 simulation() {
     # One defect each of the log, of votes, of reads, of groups, of snapshots and of health, and for each rule of the queue.
@@ -114,12 +111,13 @@ licences() {
         cargo deny --locked --config .deny.toml check advisories
     fi
 }
-# Checks the workflow, and that the protos and `weir-client` still serve the programs of the last release.
+# Checks the workflows, the links in Rust's documentation, and that the protos and `weir-client` still serve the programs of the last release.
 interfaces() {
     local tools=$cache/standard-tools
     local release=${released_commits[-1]}
     [ -x "$tools/bin/buf" ] || install_from_conda "$tools" actionlint=1.7.12 buf=1.66.0
     "$tools/bin/actionlint"
+    RUSTDOCFLAGS=-Dwarnings cargo doc --locked -q --workspace --no-deps --document-private-items --keep-going
     git archive "$release:proto" | "$tools/bin/buf" breaking proto --against '-#format=tar'
     # By default, cargo-semver-checks is built with its 400 dependencies optimised, which takes far longer than this check.
     [ -x "$tools/bin/cargo-semver-checks" ] || cargo install -q --debug --locked cargo-semver-checks --version 0.51.0 --root "$tools" \

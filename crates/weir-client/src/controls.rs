@@ -44,7 +44,8 @@ pub struct Holds {
     /// The keys with the most blocked entries in a group whose keys take turns, the largest first. Only
     /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) returns them.
     pub largest_keys: Vec<KeyBacklog>,
-    /// The first entry that is pending or blocked. Only [`Group::holds`] sets it, and only while entries are blocked.
+    /// The first entry that is pending or blocked. Only [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) sets it,
+    /// and only while entries are blocked.
     pub oldest_unacknowledged_id: Option<EntryId>,
     /// Whether [`Controls::pending_max`] allows no further entry. `None` without it, and before format 14.
     pub pending_full: Option<bool>,

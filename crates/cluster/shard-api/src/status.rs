@@ -294,7 +294,7 @@ pub struct ShardStatus {
     pub idle_deleted_count: u64,
     /// Transactions and scripts that a limit has ended after a lasting change.
     pub interrupted_count: u64,
-    /// See [`streams::State::cross_slot_uses`].
+    /// How often scripts have used a key outside the slots of their declared keys.
     pub cross_slot_uses: u64,
     /// The entries that EVERY and CRON have appended since this replica was loaded.
     pub repeated_count: u64,

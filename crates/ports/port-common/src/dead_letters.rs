@@ -1,7 +1,7 @@
 //! Counts the dead letters of each group. Groups may share a dead-letter stream, and only the letters themselves say
 //! whose they are.
 //!
-//! A node reads each letter once, and keeps the counts in a [`Tally`]. One request reads a bounded amount, so a long
+//! A node reads each letter once, and keeps the counts in a `Tally`. One request reads a bounded amount, so a long
 //! stream is counted over several requests.
 
 mod tally;

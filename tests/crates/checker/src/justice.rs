@@ -2,7 +2,7 @@
 //! not charged, and that a failing or waiting job holds up nobody else.
 //!
 //! All times are milliseconds on one clock, as the workers saw them. A check counts only what is certain
-//! within [`SLACK_MS`].
+//! within `SLACK_MS`.
 
 mod charges;
 pub mod outcomes;

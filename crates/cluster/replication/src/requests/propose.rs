@@ -109,7 +109,7 @@ impl Proposer {
     }
 
     /// The watch whose outages the proposer writes to the log. The proposer runs only when there are
-    /// commands, so the upkeep task must call [`OutageWatch::look`] regularly.
+    /// commands, so the upkeep task must call `OutageWatch::look` regularly.
     pub fn outages(&self) -> OutageWatch {
         self.outages.clone()
     }

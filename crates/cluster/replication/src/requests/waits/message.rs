@@ -1,6 +1,6 @@
 //! Messages about waits between a node and a shard's leader, and their encoding. No I/O.
 //!
-//! A message is its version, and then a [`Message`] or a [`WaitReply`] in the [usual layout](crate::peers::layout).
+//! A message is its version, and then a [`Message`] or a [`WaitReply`] in the layout of `peers::layout`.
 //! Those with standing reads need format 12, and have tags of their own:
 //!
 //! ```text
