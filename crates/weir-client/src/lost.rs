@@ -1,5 +1,6 @@
 //! `Lost`: tells a handler that its job is no longer its own.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use tokio::sync::SetOnce;
@@ -27,6 +28,11 @@ tokio::task_local! {
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Lost(Arc<SetOnce<()>>);
+
+// The signal is set or not, so a panic leaves nothing half done. Programs may use a `Delivery`, which has one, in
+// `catch_unwind`.
+impl UnwindSafe for Lost {}
+impl RefUnwindSafe for Lost {}
 
 impl Lost {
     /// The signal of a job that the calling handler of a [`Worker`](crate::Worker) has got. Call it in the handler's
@@ -58,4 +64,19 @@ pub(crate) fn known_to<F: Future>(
     handler: F,
 ) -> impl Future<Output = F::Output> {
     JOBS.scope(jobs, handler)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Delivery;
+
+    #[test]
+    fn a_delivery_and_its_signal_can_be_used_in_catch_unwind() {
+        let lost = Lost::default();
+        let delivery: Option<Delivery> = None;
+        lost.set();
+        let seen = std::panic::catch_unwind(|| (lost.is_set(), delivery.is_some()));
+        assert_eq!(seen.unwrap(), (true, false));
+    }
 }
