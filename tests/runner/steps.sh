@@ -67,6 +67,7 @@ short() { env -u WEIR_TEST_LONG scripts/test; }
 # The bounds are promised for the program that users run, so the nodes are of a release build. The campaigns make the same
 # build. Building only `weir` would enable other features of its dependencies, and compile them once more.
 timed() (
+    install_compared
     # Earlier steps set these to the programs of their own build.
     unset WEIR_TRIALS WEIR_TEST_BINARY
     source tests/runner/trials.sh
