@@ -21,29 +21,35 @@ pub struct Wait {
     /// The standing read: the read that the client would send when it is woken, and that the leader
     /// may propose on its behalf instead. `None` if the client only wants a hint.
     pub standing: Option<Box<Command>>,
+    /// Whether a read without a group is also woken when one of its streams is removed.
+    pub wakes_at_removal: bool,
 }
 
 impl Wait {
     /// Waits for a [`Wake::Hint`] that the query is worth running.
     pub fn for_hint(query: Query) -> Self {
-        Self { query, standing: None }
+        Self { query, standing: None, wakes_at_removal: false }
+    }
+
+    /// As [`Wait::for_hint`], for a call that follows a stream, and tells its client when the stream is gone. An XREAD
+    /// must sleep through a removal: it would fail if the key had another type by then.
+    pub fn for_follower(query: Query) -> Self {
+        Self { wakes_at_removal: true, ..Self::for_hint(query) }
     }
 
     /// Waits with a standing read, which must be [withdrawn](Subscription::poll_withdrawn) before
     /// its client is told that there is nothing.
     pub fn with_group_read(read: ReadGroup) -> Self {
-        Self {
-            query: Query::WouldDeliver(read.clone()),
-            standing: Some(Command::Delivery(DeliveryCommand::Read(read)).into()),
-        }
+        let query = Query::WouldDeliver(read.clone());
+        let standing = Some(Command::Delivery(DeliveryCommand::Read(read)).into());
+        Self { standing, ..Self::for_hint(query) }
     }
 
     /// As [`Wait::with_group_read`], with a `Fetch` as the standing read.
     pub fn with_fetch(fetch: Fetch) -> Self {
-        Self {
-            query: Query::WouldDeliver(fetch.as_read()),
-            standing: Some(Command::Delivery(DeliveryCommand::Fetch(fetch)).into()),
-        }
+        let query = Query::WouldDeliver(fetch.as_read());
+        let standing = Some(Command::Delivery(DeliveryCommand::Fetch(fetch)).into());
+        Self { standing, ..Self::for_hint(query) }
     }
 }
 
@@ -53,7 +59,7 @@ pub enum Wake {
     /// The read is worth repeating, but another client may be faster. A wait with a standing read may
     /// also end with a hint; the standing read has then taken no entries.
     Hint,
-    /// This node's replica has entries for a read without a group, or has removed one of its streams. It can
+    /// This node's replica has entries for a read without a group, or has removed the stream of a follower. It can
     /// [continue](crate::Shards::continue_read) the read.
     Applied,
     /// The outcome of the standing read. Any wait ends with an error here if the node sheds its shard, and a

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base::{EntryId, NodeId};
 use shard_api::problem::ProblemKind;
 use shard_api::{ClusterView, Shards, Subscription, Wait};
-use streams::command::ReadLimits;
+use streams::command::{Command, KeyCommand, ReadLimits};
 use streams::query::{After, Query};
 use tokio::time::{sleep, timeout};
 
@@ -21,11 +21,20 @@ const WOKEN_WITHIN: Duration = Duration::from_secs(6);
 
 /// Blocks two readers at each of these nodes, for entries of the first key after an id.
 fn block_readers(cluster: &Cluster, on: &[NodeId], after: EntryId) -> Vec<Subscription> {
+    block_with(Wait::for_hint, cluster, on, after)
+}
+
+fn block_with(
+    wait: fn(Query) -> Wait,
+    cluster: &Cluster,
+    on: &[NodeId],
+    after: EntryId,
+) -> Vec<Subscription> {
     let block = |id: &NodeId| {
         let node = cluster.node(*id);
         let streams = vec![(key(0), After::Id(after))];
         let query = Query::Read { count: 1, limits: ReadLimits::default(), streams };
-        node.notify_when(node.shard_of(&key(0)), Wait::for_hint(query))
+        node.notify_when(node.shard_of(&key(0)), wait(query))
     };
     on.iter().flat_map(|id| [id, id]).map(block).collect()
 }
@@ -66,6 +75,26 @@ fn an_append_wakes_readers_at_every_node() {
         woken_after(cluster, &all, async |_| {}).await;
         // An existing entry wakes a reader at once.
         let readers = block_readers(cluster, &all, EntryId::MIN);
+        all_woken(cluster, readers).await;
+    });
+}
+
+#[test]
+fn the_removal_of_a_stream_wakes_its_followers_but_no_xread() {
+    scenario(async |cluster| {
+        let leader = first_leader(cluster);
+        let node = cluster.node(leader);
+        let shard = node.shard_of(&key(0));
+        let last = append_first(cluster, leader).await;
+        // As a real reader does before it blocks. Only then may it wait at its node's replica.
+        node.read(shard, Query::LastIds { keys: vec![key(0)] }).await.unwrap();
+        let followers = block_with(Wait::for_follower, cluster, &[leader], last);
+        let mut readers = block_readers(cluster, &[leader], last);
+        node.write(shard, Command::Key(KeyCommand::Delete { keys: vec![key(0)] })).await.unwrap();
+        all_woken(cluster, followers).await;
+        let woken = timeout(WOKEN_WITHIN, poll_fn(|context| readers[0].poll_woken(context))).await;
+        assert!(woken.is_err(), "seed {}: {woken:?}", cluster.seed());
+        append_first(cluster, leader).await;
         all_woken(cluster, readers).await;
     });
 }

@@ -7,9 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use replica::machine::data::EventReceiver;
-use shard_api::Wake;
+use shard_api::{Wait, Wake};
 use streams::event::Event;
-use streams::query::Query;
 use tokio::sync::oneshot;
 
 use crate::group::continuation::Confirmation;
@@ -18,7 +17,7 @@ use crate::requests::answer::Answerer;
 
 /// A blocked read, and the channel that wakes its client.
 pub(super) struct Sleeper {
-    pub(super) query: Query,
+    pub(super) wait: Wait,
     pub(super) woken: oneshot::Sender<Wake>,
 }
 
@@ -53,7 +52,7 @@ impl OwnWaits {
     }
 
     pub(super) fn add(&mut self, id: u64, sleeper: Sleeper) {
-        self.by_key.extend(sleeper.query.keys().map(|key| (key.clone(), id)));
+        self.by_key.extend(sleeper.wait.query.keys().map(|key| (key.clone(), id)));
         self.by_id.insert(id, sleeper);
         // Before the state is checked, so that no event is missed in between.
         self.wants_events.store(true, Ordering::SeqCst);
@@ -62,7 +61,7 @@ impl OwnWaits {
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Sleeper> {
         let sleeper = self.by_id.remove(&id)?;
-        for key in sleeper.query.keys() {
+        for key in sleeper.wait.query.keys() {
             self.by_key.remove(&(key.clone(), id));
         }
         self.wants_events.store(!self.is_empty(), Ordering::SeqCst);
@@ -81,8 +80,9 @@ impl OwnWaits {
         if events.is_empty() {
             return self.wake_ready(self.by_id.keys().copied().collect());
         }
-        // A call that follows a stream then tells its client that the stream is gone. An XREAD waits again.
-        self.wake(self.waits_for(events.iter().filter(|it| removes_key(it))));
+        let mut of_removed_keys = self.waits_for(events.iter().filter(|it| removes_key(it)));
+        of_removed_keys.retain(|id| self.by_id[id].wait.wakes_at_removal);
+        self.wake(of_removed_keys);
         self.wake_ready(self.waits_for(events.iter()));
     }
 
@@ -96,9 +96,9 @@ impl OwnWaits {
 
     fn wake_ready(&mut self, mut ids: BTreeSet<u64>) {
         let stamp = Answerer::without_barrier(&self.group).stamp;
-        self.group
-            .replica
-            .with(|data| ids.retain(|id| data.state().is_ready_at(stamp, &self.by_id[id].query)));
+        self.group.replica.with(|data| {
+            ids.retain(|id| data.state().is_ready_at(stamp, &self.by_id[id].wait.query))
+        });
         self.wake(ids);
     }
 

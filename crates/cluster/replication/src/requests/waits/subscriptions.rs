@@ -138,7 +138,7 @@ impl Subscriptions {
     fn accept(&mut self, change: SubscriptionChange) {
         match change {
             SubscriptionChange::Add { id, wait, woken } => match self.own_waits_for(&wait.query) {
-                Some(own) => own.add(id, Sleeper { query: wait.query, woken }),
+                Some(own) => own.add(id, Sleeper { wait, woken }),
                 None => self.wait_at_leader(id, wait, woken),
             },
             SubscriptionChange::Resume { id, woken } => {
@@ -173,7 +173,7 @@ impl Subscriptions {
 
     fn move_waits_to_leader(&mut self) {
         for (id, sleeper) in self.own.as_mut().map(OwnWaits::take_all).unwrap_or_default() {
-            self.wait_at_leader(id, Wait::for_hint(sleeper.query), sleeper.woken);
+            self.wait_at_leader(id, sleeper.wait, sleeper.woken);
         }
     }
 
