@@ -10,7 +10,9 @@ pub(super) fn dead_letters(history: &History) -> Vec<String> {
             if !job.is_good || has_low_limit(history, job, seen_ms) {
                 return None;
             }
-            let why = match history.deliveries_of(job).rfind(|it| it.holder == holder) {
+            // After a redrive, the same holder may get the job again.
+            let is_before_letter = |it: &&Delivery| it.holder == holder && it.at_ms <= seen_ms;
+            let why = match history.deliveries_of(job).rfind(is_before_letter) {
                 None if history.has_fault_in(&history.holders[holder].open) => return None,
                 None => "its last worker never saw it",
                 Some(last) if !history.was_silent(last, seen_ms) => "its last worker lived",

@@ -77,6 +77,20 @@ fn a_good_job_is_a_dead_letter_only_if_its_worker_held_it_alone_and_was_silent()
 }
 
 #[test]
+fn a_dead_letter_is_judged_by_the_delivery_before_it_and_not_by_one_after_its_redrive() {
+    let redrive = |history: &mut History| {
+        history.dead_letters.insert("1-0".into(), DeadLetter { job: 1, holder: 0, seen_ms: 9000 });
+        deliver(history, 1, 9500);
+    };
+    let mut history = just_history();
+    redrive(&mut history);
+    history.silences[0].push(2050..8000);
+    history.deliveries[1].settled = None;
+    assert_eq!(check(&history), [""; 0]);
+    assert_found("its last worker lived", redrive);
+}
+
+#[test]
 fn other_charges_are_found() {
     assert_found("taken from its owner", |history| _ = deliver(history, 1, 2050));
     assert_found("nobody saw", |history| history.deliveries[0].count = Some(2));
