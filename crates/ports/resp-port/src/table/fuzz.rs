@@ -2,11 +2,11 @@
 //! an accepted command or query survives its encoding and is answered. Which requests are accepted
 //! isn't checked.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::path::Path;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use ::fuzz::{Random, Target};
@@ -37,29 +37,17 @@ const SEPARATOR: u8 = 0xff;
 const ECHO_BYTES_MAX: usize = 128;
 const ERROR_BYTES_MAX: usize = 512;
 
-/// How many requests each command accepted and refused.
-type Outcomes = BTreeMap<String, [u64; 2]>;
+/// Valid requests that the test scripts lack, since their fake shard cannot store users.
+const CHANGES_OF_USERS: [&str; 2] = ["ACL SETUSER a on >secret ~s* +@read", "ACL DELUSER a"];
 
-/// The port that one thread of the fuzzer uses.
-struct Checker<'a> {
+/// The port that the fuzzer uses.
+struct Checker {
     port: Arc<PortState>,
     shards: Arc<PortShards>,
-    outcomes: Outcomes,
-    all: &'a Mutex<Outcomes>,
 }
 
-impl Drop for Checker<'_> {
-    fn drop(&mut self) {
-        let mut all = self.all.lock().unwrap();
-        for (name, [taken, refused]) in std::mem::take(&mut self.outcomes) {
-            let outcomes = all.entry(name).or_default();
-            *outcomes = [outcomes[0] + taken, outcomes[1] + refused];
-        }
-    }
-}
-
-impl<'a> Checker<'a> {
-    fn new(all: &'a Mutex<Outcomes>) -> Self {
+impl Checker {
+    fn new() -> Self {
         let options = Options {
             mode: PortMode::Standalone,
             node: NodeId(1),
@@ -82,25 +70,20 @@ impl<'a> Checker<'a> {
             clock,
             rows().map(|row| &row.spec),
         ));
-        Self { port, shards, outcomes: Outcomes::new(), all }
+        Self { port, shards }
     }
 
-    fn check(&mut self, input: &[u8]) {
+    /// Returns whether the request was accepted.
+    fn check(&self, input: &[u8]) -> bool {
         let args = args_of(input);
         let mut written = BytesMut::new();
-        let done = match find(&args) {
-            Ok(row) => {
-                let done = self.execute(row, &args, input, &mut written);
-                self.outcomes.entry(row.spec.path()).or_default()[usize::from(done.is_err())] += 1;
-                done
-            }
-            Err(error) => Err(error),
-        };
-        if let Err(error) = done {
+        let done = find(&args).and_then(|row| self.execute(row, &args, input, &mut written));
+        if let Err(error) = &done {
             check_error(&error.to_string(), &args);
             Writer::new(&mut written, Protocol::Resp2).error(&error.to_string());
         }
         check_written(written, &args);
+        done.is_ok()
     }
 
     /// Executes a request as a connection does, but never blocks.
@@ -224,7 +207,7 @@ fn args_of(input: &[u8]) -> Vec<Bytes> {
     input.split(|byte| *byte == SEPARATOR).map(Bytes::copy_from_slice).collect()
 }
 
-/// The requests of the commands' test scripts. They include a valid one for each command.
+/// The requests from which inputs are made: mostly those of the commands' test scripts.
 fn requests() -> Vec<Vec<Vec<u8>>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts/commands");
     let mut files: Vec<_> =
@@ -239,7 +222,7 @@ fn requests() -> Vec<Vec<Vec<u8>>> {
         RequestParser::new().next(&mut input, &limits, &mut args).unwrap();
         args.iter().map(|arg| arg.to_vec()).collect()
     };
-    lines.map(split).collect()
+    lines.chain(CHANGES_OF_USERS).map(split).collect()
 }
 
 /// A random argument: taken from a valid request, a number, an id, or something odd.
@@ -296,21 +279,25 @@ fn fuzz_arguments() {
     let corpus = requests.iter().map(|args| args.join(&SEPARATOR)).collect();
     let make = |random: &mut Random| make(random, &requests);
     let target = Target { name: "arguments", inputs_count: 100_000, corpus, make: &make };
-    let outcomes = Mutex::new(Outcomes::new());
     target.run(|| {
-        let mut checker = Checker::new(&outcomes);
-        move |input: &[u8]| checker.check(input)
+        let checker = Checker::new();
+        move |input: &[u8]| _ = checker.check(input)
     });
-    // If a command refused every input, its parser wouldn't be tested. Some local commands always
-    // refuse.
-    let outcomes = outcomes.into_inner().unwrap();
-    for row in rows().filter(|row| !matches!(row.handler, Container(_))) {
-        let path = row.spec.path();
-        let [taken, refused] = outcomes.get(&path).copied().unwrap_or_default();
-        let done = if matches!(row.handler, Local(_)) { taken + refused } else { taken };
-        assert!(done > 0, "{path} accepted no input");
+}
+
+/// If a command refused every input, its parser wouldn't be tested.
+#[test]
+fn inputs_are_made_from_a_valid_request_of_each_command() {
+    let checker = Checker::new();
+    let mut covered = BTreeSet::new();
+    for input in requests().iter().map(|args| args.join(&SEPARATOR)) {
+        let Ok(row) = find(&args_of(&input)) else { continue };
+        // Some local commands always refuse.
+        if checker.check(&input) || matches!(row.handler, Local(_)) {
+            covered.insert(row.spec.path());
+        }
     }
-    let [taken, refused] =
-        outcomes.values().fold([0, 0], |sum, row| [sum[0] + row[0], sum[1] + row[1]]);
-    println!("{taken} requests were accepted and {refused} refused");
+    let commands = rows().filter(|row| !matches!(row.handler, Container(_)));
+    let missing = commands.map(|row| row.spec.path()).filter(|path| !covered.contains(path));
+    assert_eq!(Vec::from_iter(missing), [""; 0]);
 }
