@@ -31,9 +31,9 @@ impl Wait {
         Self { query, standing: None, wakes_at_removal: false }
     }
 
-    /// As [`Wait::for_hint`], for a call that follows a stream, and tells its client when the stream is gone. An XREAD
-    /// must sleep through a removal: it would fail if the key had another type by then.
-    pub fn for_follower(query: Query) -> Self {
+    /// Like [`Wait::for_hint`], but also ends when the stream is removed, so that the caller can tell its client.
+    /// XREAD must not use this: it would read again, and fail if the key had another type by then.
+    pub fn for_hint_or_removal(query: Query) -> Self {
         Self { wakes_at_removal: true, ..Self::for_hint(query) }
     }
 
@@ -59,8 +59,8 @@ pub enum Wake {
     /// The read is worth repeating, but another client may be faster. A wait with a standing read may
     /// also end with a hint; the standing read has then taken no entries.
     Hint,
-    /// This node's replica has entries for a read without a group, or has removed the stream of a follower. It can
-    /// [continue](crate::Shards::continue_read) the read.
+    /// This node's replica has entries for a read without a group, or has removed a stream and the wait has
+    /// [`Wait::wakes_at_removal`]. The replica can [continue](crate::Shards::continue_read) the read.
     Applied,
     /// The outcome of the standing read. Any wait ends with an error here if the node sheds its shard, and a
     /// wait for a delivery if the cluster is fenced.

@@ -217,7 +217,7 @@ impl Cursor {
     /// Asks for a wake-up once there is more to read; `None` if no id is left.
     pub(crate) fn subscribe(&self, backend: &Backend) -> Option<Subscription> {
         let streams = vec![(self.key.clone(), After::Id(self.position()?.saturating_previous()))];
-        Some(backend.subscribe(Wait::for_follower(Query::Read {
+        Some(backend.subscribe(Wait::for_hint_or_removal(Query::Read {
             count: 1,
             limits: ReadLimits::default(),
             streams,

@@ -80,18 +80,18 @@ fn an_append_wakes_readers_at_every_node() {
 }
 
 #[test]
-fn the_removal_of_a_stream_wakes_its_followers_but_no_xread() {
+fn the_removal_of_a_stream_wakes_only_the_readers_that_wait_for_it() {
     scenario(async |cluster| {
         let leader = first_leader(cluster);
         let node = cluster.node(leader);
         let shard = node.shard_of(&key(0));
         let last = append_first(cluster, leader).await;
-        // As a real reader does before it blocks. Only then may it wait at its node's replica.
+        // A reader waits at its node's own replica only after that replica has answered a read.
         node.read(shard, Query::LastIds { keys: vec![key(0)] }).await.unwrap();
-        let followers = block_with(Wait::for_follower, cluster, &[leader], last);
+        let waiting_for_removal = block_with(Wait::for_hint_or_removal, cluster, &[leader], last);
         let mut readers = block_readers(cluster, &[leader], last);
         node.write(shard, Command::Key(KeyCommand::Delete { keys: vec![key(0)] })).await.unwrap();
-        all_woken(cluster, followers).await;
+        all_woken(cluster, waiting_for_removal).await;
         let woken = timeout(WOKEN_WITHIN, poll_fn(|context| readers[0].poll_woken(context))).await;
         assert!(woken.is_err(), "seed {}: {woken:?}", cluster.seed());
         append_first(cluster, leader).await;
