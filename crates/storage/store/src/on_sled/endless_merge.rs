@@ -1,27 +1,29 @@
-//! Ends a loop that sled would never leave. After damage, a page can say that its child is being merged
-//! although that child is freed. Sled then begins the merge again and again, and leaks memory each time.
+//! Ends the loops that sled would never leave. After damage, a page can say that its child is being merged
+//! although that child or its left neighbour is freed. Sled then repeats steps of the merge for ever, and
+//! leaks memory each time.
 //!
-//! The only foreign code that sled calls in that loop is the logger of the crate `log`. This logger
+//! The only foreign code that sled calls in those loops is the logger of the crate `log`. This logger
 //! panics there, and a panic of sled is damage. It also passes the lines of all libraries to `tracing`.
 
 use std::cell::Cell;
+use std::ops::Range;
 
 use log::{LevelFilter, Log, Metadata, Record};
 use tracing_log::LogTracer;
 
 const TREE_MODULE: &str = "sled::tree";
 
-/// The source line in `TREE_MODULE` that logs the beginning of a merge. Matching the message text instead would
-/// format every logged key.
-const MERGE_BEGINS_LINE: u32 = 1898;
+/// The source lines in `TREE_MODULE` that log the steps of a merge. The line after them logs that the merge is
+/// finished. Matching the message text instead would format every logged key.
+const MERGE_LINES: Range<u32> = 1774..2084;
 
-/// After a thread has begun this many merges in a row without logging another step, sled is considered stuck. A
-/// healthy merge logs its next step, unless another thread has just finished the merge.
-const FRUITLESS_MERGES_MAX: u32 = 1_000_000;
+/// After a thread has logged this many steps of merges without finishing one, sled is considered stuck. A healthy
+/// merge has about ten steps, and stays unfinished only if another thread finishes it first.
+const FRUITLESS_STEPS_MAX: u32 = 1_000_000;
 
 thread_local! {
-    /// How many merges this thread has begun since it last logged any other message from `TREE_MODULE`.
-    static FRUITLESS_MERGES: Cell<u32> = const { Cell::new(0) };
+    /// How many steps of merges this thread has logged since any other message from `TREE_MODULE`.
+    static FRUITLESS_STEPS: Cell<u32> = const { Cell::new(0) };
 }
 
 /// Installs the logger of the crate `log`, unless the process has one. A program that uses the store must
@@ -40,8 +42,8 @@ impl Log for Logger {
     }
 
     fn log(&self, record: &Record<'_>) {
-        if record.target() == TREE_MODULE {
-            count_step(record.line() == Some(MERGE_BEGINS_LINE));
+        if let (TREE_MODULE, Some(line)) = (record.target(), record.line()) {
+            count_step(line);
         }
         self.0.log(record);
     }
@@ -49,27 +51,42 @@ impl Log for Logger {
     fn flush(&self) {}
 }
 
-fn count_step(begins_merge: bool) {
-    let count = if begins_merge { FRUITLESS_MERGES.get() + 1 } else { 0 };
-    FRUITLESS_MERGES.set(count % FRUITLESS_MERGES_MAX);
+fn count_step(line: u32) {
+    let count = if MERGE_LINES.contains(&line) { FRUITLESS_STEPS.get() + 1 } else { 0 };
+    FRUITLESS_STEPS.set(count % FRUITLESS_STEPS_MAX);
     #[cfg(test)]
-    tests::MERGES.set(tests::MERGES.get() + u32::from(begins_merge));
-    assert!(count < FRUITLESS_MERGES_MAX, "a page waits for the merge of a page that is missing");
+    tests::LINES.with_borrow_mut(|lines| lines.insert(line));
+    assert!(count < FRUITLESS_STEPS_MAX, "a merge of pages never ends, because a page is missing");
 }
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::on_sled::error::catching_panic;
     use crate::{Error, Options, Sled};
 
+    const MERGE_BEGINS: u32 = 1898;
+    /// The lines that sled repeats if the merging child is freed.
+    const WITHOUT_CHILD: &[u32] = &[MERGE_BEGINS];
+    /// The lines that sled repeats if the left neighbour of the merging child is freed.
+    const WITHOUT_NEIGHBOUR: &[u32] = &[MERGE_BEGINS, 1793, 1934, 2025, 1934, 1943, 1951];
+
     thread_local! {
-        /// All merges that this thread has begun.
-        pub(super) static MERGES: Cell<u32> = const { Cell::new(0) };
+        /// All lines of `TREE_MODULE` that this thread has logged.
+        pub(super) static LINES: RefCell<BTreeSet<u32>> = const { RefCell::new(BTreeSet::new()) };
     }
 
-    fn log_line(line: u32) {
-        log::logger().log(&Record::builder().target(TREE_MODULE).line(Some(line)).build());
+    /// Logs `count` lines, going round `lines`.
+    fn repeat(lines: &[u32], count: u32) -> Result<(), Error> {
+        catching_panic(|| {
+            for line in lines.iter().cycle().take(count as usize) {
+                log::logger().log(&Record::builder().target(TREE_MODULE).line(Some(*line)).build());
+            }
+            Ok(())
+        })
     }
 
     #[test]
@@ -81,21 +98,20 @@ mod tests {
         keys().for_each(|key| drop(tree.insert(key, "value").unwrap()));
         keys().for_each(|key| drop(tree.remove(key).unwrap()));
         assert!(tree.is_empty());
-        assert!(MERGES.get() > 0, "another version of sled logs in another line");
+        for line in [MERGE_BEGINS, MERGE_LINES.end] {
+            assert!(LINES.with_borrow(|it| it.contains(&line)), "this sled has no line {line}");
+        }
     }
 
     #[test]
-    fn a_merge_that_never_makes_progress_is_damage() {
+    fn a_merge_that_is_never_finished_is_damage_whichever_steps_it_repeats() {
         install_logger();
-        let begin = |count| {
-            catching_panic(|| {
-                (0..count).for_each(|_| log_line(MERGE_BEGINS_LINE));
-                Ok(())
-            })
-        };
-        begin(FRUITLESS_MERGES_MAX - 1).unwrap();
-        log_line(MERGE_BEGINS_LINE + 1);
-        begin(FRUITLESS_MERGES_MAX - 1).unwrap();
-        assert!(matches!(begin(1), Err(Error::Unreadable(why)) if why.contains("merge")));
+        for lines in [WITHOUT_CHILD, WITHOUT_NEIGHBOUR] {
+            repeat(lines, FRUITLESS_STEPS_MAX - 1).unwrap();
+            repeat(&[MERGE_LINES.end], 1).unwrap();
+            repeat(lines, FRUITLESS_STEPS_MAX - 1).unwrap();
+            let ended = repeat(lines, 1);
+            assert!(matches!(ended, Err(Error::Unreadable(why)) if why.contains("merge")));
+        }
     }
 }
