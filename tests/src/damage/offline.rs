@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use crate::cluster::weir;
-use crate::wait;
+use crate::program::Program;
+use crate::{timeouts, wait};
 use anyhow::{Context, Result, ensure};
 use base::SeededEntropy;
 
@@ -16,7 +18,9 @@ use crate::damage::named;
 use crate::damage::say;
 
 /// Interval of progress lines.
-const PROGRESS_EVERY: std::time::Duration = std::time::Duration::from_secs(15);
+const PROGRESS_EVERY: Duration = Duration::from_secs(15);
+/// `weir verify` has ended within this. If damage sends it into an endless loop, it can fill the memory in minutes.
+const VERIFY_WAIT: Duration = Duration::from_secs(20);
 
 /// Results for one kind of damage.
 #[derive(Clone, Debug, Default)]
@@ -94,7 +98,7 @@ impl OfflineTest {
 
     fn judge(&self, file: &DamagedFile, tally: &mut Tally) -> Result<()> {
         let scratch = self.dir.parent().context("the scratch directory")?;
-        let (code, message) = verify(&self.dir, scratch)?;
+        let (code, message) = verify(&self.dir, scratch).with_context(|| file.to_string())?;
         files::copy_dir(&self.dir, &self.opened)?;
         let found = dump::dump(&self.opened);
         let compared = dump::compare(&self.whole, &found);
@@ -134,9 +138,12 @@ impl Tally {
 
 fn verify(dir: &Path, scratch: &Path) -> Result<(Option<i32>, String)> {
     let mut command = Command::new(weir()?);
-    let output = command.arg("verify").arg(dir).arg("--scratch").arg(scratch).output()?;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    Ok((output.status.code(), text(&output.stdout) + &text(&output.stderr)))
+    command.arg("verify").arg(dir).arg("--scratch").arg(scratch);
+    let mut program = Program::start(command, scratch.join("verify.txt"));
+    let status = wait::until("`weir verify` to end", timeouts::bound(VERIFY_WAIT), || {
+        program.child.try_wait()?.context("it still runs")
+    })?;
+    Ok((status.code(), program.output()))
 }
 
 /// Prints the table.
