@@ -1,5 +1,6 @@
 //! Time in tests: the clock, pauses, and bounded waits that report what they waited for.
 
+use std::process::{Child, ExitStatus};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -43,6 +44,14 @@ pub fn until_true(
     mut holds: impl FnMut() -> bool,
 ) -> anyhow::Result<()> {
     until(what, limit, || holds().then_some(()).context("not yet"))
+}
+
+/// Waits for the end of a child process, which the error calls `name`.
+///
+/// # Errors
+/// It still runs after `limit`.
+pub fn until_exit(name: &str, limit: Duration, child: &mut Child) -> anyhow::Result<ExitStatus> {
+    until(&format!("{name} to end"), limit, || child.try_wait()?.context("it still runs"))
 }
 
 /// As [`until`], with another pause between two checks.

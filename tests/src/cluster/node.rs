@@ -290,11 +290,7 @@ impl Node {
     pub fn wait_end(&mut self, limit: Duration) -> anyhow::Result<Option<i32>> {
         let id = self.id;
         let child = self.child.as_mut().ok_or_else(|| anyhow!("node {id} never ran"))?;
-        let status = wait::until(&format!("node {id} to end"), limit, || match child.try_wait() {
-            Ok(Some(status)) => Ok(status),
-            Ok(None) => Err(anyhow!("it runs")),
-            Err(error) => Err(error.into()),
-        })?;
+        let status = wait::until_exit(&format!("node {id}"), limit, child)?;
         self.child = None;
         Ok(status.code())
     }

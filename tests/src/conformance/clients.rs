@@ -243,11 +243,7 @@ pub fn through_a_death(
 /// Waits for a program. Returns the last line of its output if it succeeded.
 fn finish(mut child: Child) -> anyhow::Result<String> {
     drop(child.stdin.take());
-    let ended = wait::until("the program to end", HANG_LIMIT, || match child.try_wait() {
-        Ok(Some(_)) => Ok(()),
-        Ok(None) => Err(anyhow!("it runs")),
-        Err(error) => Err(error.into()),
-    });
+    let ended = wait::until_exit("the program", HANG_LIMIT, &mut child);
     if ended.is_err() {
         child.kill()?;
     }

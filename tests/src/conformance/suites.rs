@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::anyhow;
-
 use crate::cluster::{Cluster, Options};
 use crate::wait;
 use list::List;
@@ -108,11 +106,7 @@ impl Suite {
         let mut command = self.command(&dir.join(self.package()), &address, protocol, &list);
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         let mut child = command.spawn()?;
-        let ended = wait::until(self.name, END_WAIT, || match child.try_wait() {
-            Ok(Some(_)) => Ok(()),
-            Ok(None) => Err(anyhow!("it runs")),
-            Err(error) => Err(error.into()),
-        });
+        let ended = wait::until_exit(self.name, END_WAIT, &mut child);
         if ended.is_err() {
             child.kill()?;
         }

@@ -140,9 +140,8 @@ fn verify(dir: &Path, scratch: &Path) -> Result<(Option<i32>, String)> {
     let mut command = Command::new(weir()?);
     command.arg("verify").arg(dir).arg("--scratch").arg(scratch);
     let mut program = Program::start(command, scratch.join("verify.txt"));
-    let status = wait::until("`weir verify` to end", timeouts::bound(VERIFY_WAIT), || {
-        program.child.try_wait()?.context("it still runs")
-    })?;
+    let status =
+        wait::until_exit("`weir verify`", timeouts::bound(VERIFY_WAIT), &mut program.child)?;
     Ok((status.code(), program.output()))
 }
 

@@ -53,11 +53,7 @@ impl Dev {
     }
 
     fn end(&mut self) -> Option<i32> {
-        let ended = wait::until("weir dev to end", HANG_LIMIT, || match self.child.try_wait() {
-            Ok(Some(status)) => Ok(status),
-            other => Err(anyhow!("{other:?}")),
-        });
-        ended.unwrap().code()
+        wait::until_exit("weir dev", HANG_LIMIT, &mut self.child).unwrap().code()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use tests::client::http_get;
 use tests::cluster::{Deployment, Options, edit};
 use tests::program::Program;
@@ -126,7 +126,7 @@ fn the_writers_of_the_guide_stop_if_the_newest_entry_was_removed() {
     }
     for name in ["accounts", "pipeline"] {
         let mut writer = scene.start_example(name, &["ada", "1"], 0);
-        wait::until("its end", HANG_LIMIT, || writer.child.try_wait()?.context("it runs")).unwrap();
+        wait::until_exit("the writer", HANG_LIMIT, &mut writer.child).unwrap();
         assert!(writer.output().contains("were removed"), "{}", writer.output());
     }
 }

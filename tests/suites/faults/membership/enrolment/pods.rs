@@ -140,10 +140,13 @@ impl Pods {
     #[track_caller]
     pub(super) fn wait_for_exit(&mut self, pod: u8, code: i32) -> String {
         let mut program = self.running.remove(&pod).unwrap();
-        let status = wait::until("the pod to end", HANG_LIMIT, || {
-            program.child.try_wait()?.with_context(|| program.output())
-        });
-        assert_eq!(status.unwrap().code(), Some(code), "{}", program.output());
+        let status = wait::until_exit("the pod", HANG_LIMIT, &mut program.child);
+        assert_eq!(
+            status.with_context(|| program.output()).unwrap().code(),
+            Some(code),
+            "{}",
+            program.output()
+        );
         program.output()
     }
 
