@@ -13,17 +13,20 @@ use tracing_log::LogTracer;
 
 const TREE_MODULE: &str = "sled::tree";
 
-/// The source lines in `TREE_MODULE` that log the steps of a merge. The line after them logs that the merge is
-/// finished. Matching the message text instead would format every logged key.
-const MERGE_LINES: Range<u32> = 1774..2084;
+/// The source line in `TREE_MODULE` that logs the end of a merge.
+const MERGE_FINISHED: u32 = 2084;
+
+/// The source lines in `TREE_MODULE` that log the steps of a merge. Matching the message text instead would format
+/// every logged key.
+const MERGE_LINES: Range<u32> = 1774..MERGE_FINISHED;
 
 /// After a thread has logged this many steps of merges without finishing one, sled is considered stuck. A healthy
 /// merge has about ten steps, and stays unfinished only if another thread finishes it first.
-const FRUITLESS_STEPS_MAX: u32 = 1_000_000;
+const UNFINISHED_MERGE_STEPS_MAX: u32 = 1_000_000;
 
 thread_local! {
     /// How many steps of merges this thread has logged since any other message from `TREE_MODULE`.
-    static FRUITLESS_STEPS: Cell<u32> = const { Cell::new(0) };
+    static UNFINISHED_MERGE_STEPS: Cell<u32> = const { Cell::new(0) };
 }
 
 /// Installs the logger of the crate `log`, unless the process has one. A program that uses the store must
@@ -52,11 +55,14 @@ impl Log for Logger {
 }
 
 fn count_step(line: u32) {
-    let count = if MERGE_LINES.contains(&line) { FRUITLESS_STEPS.get() + 1 } else { 0 };
-    FRUITLESS_STEPS.set(count % FRUITLESS_STEPS_MAX);
+    let count = if MERGE_LINES.contains(&line) { UNFINISHED_MERGE_STEPS.get() + 1 } else { 0 };
+    UNFINISHED_MERGE_STEPS.set(count % UNFINISHED_MERGE_STEPS_MAX);
     #[cfg(test)]
     tests::LINES.with_borrow_mut(|lines| lines.insert(line));
-    assert!(count < FRUITLESS_STEPS_MAX, "a merge of pages never ends, because a page is missing");
+    assert!(
+        count < UNFINISHED_MERGE_STEPS_MAX,
+        "a merge of pages never ends, because a page is missing"
+    );
 }
 
 #[cfg(test)]
@@ -98,7 +104,7 @@ mod tests {
         keys().for_each(|key| drop(tree.insert(key, "value").unwrap()));
         keys().for_each(|key| drop(tree.remove(key).unwrap()));
         assert!(tree.is_empty());
-        for line in [MERGE_BEGINS, MERGE_LINES.end] {
+        for line in [MERGE_BEGINS, MERGE_FINISHED] {
             assert!(LINES.with_borrow(|it| it.contains(&line)), "this sled has no line {line}");
         }
     }
@@ -107,9 +113,9 @@ mod tests {
     fn a_merge_that_is_never_finished_is_damage_whichever_steps_it_repeats() {
         install_logger();
         for lines in [WITHOUT_CHILD, WITHOUT_NEIGHBOUR] {
-            repeat(lines, FRUITLESS_STEPS_MAX - 1).unwrap();
-            repeat(&[MERGE_LINES.end], 1).unwrap();
-            repeat(lines, FRUITLESS_STEPS_MAX - 1).unwrap();
+            repeat(lines, UNFINISHED_MERGE_STEPS_MAX - 1).unwrap();
+            repeat(&[MERGE_FINISHED], 1).unwrap();
+            repeat(lines, UNFINISHED_MERGE_STEPS_MAX - 1).unwrap();
             let ended = repeat(lines, 1);
             assert!(matches!(ended, Err(Error::Unreadable(why)) if why.contains("merge")));
         }
