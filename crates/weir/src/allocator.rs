@@ -1,7 +1,11 @@
-//! The program's allocator, and a thread that makes it return freed memory when a node comes close to its limit.
+//! The program's allocator, and two ways to make it give up freed memory, which no budget counts.
 //!
 //! mimalloc keeps freed memory for at least a second. That is fast, but a thousand clients that read megabytes make
-//! it keep about 100 MiB which no budget counts. The thread never refuses a request and never frees what is in use.
+//! it keep about 100 MiB. So a thread returns that memory to the kernel when a node comes close to its limit. The
+//! thread never refuses a request and never frees what is in use.
+//!
+//! mimalloc also lets each thread keep an empty page for each size that it has used, about 8 MiB in all. Only that
+//! thread can release them.
 
 #![expect(unsafe_code, reason = "the crate `mimalloc` has no wrapper for `mi_collect`")]
 
@@ -23,10 +27,25 @@ const GROWTH_BYTES_PER_MS: u64 = 2 << 20;
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// mimalloc releases an empty page after this many collections by its thread: `MI_RETIRE_CYCLES` in its source.
+const COLLECTIONS_UNTIL_RELEASE: u32 = 32;
+
 // SAFETY: this is the declaration in `mimalloc.h`, and any thread may call the function at any time.
 unsafe extern "C" {
-    /// With `force`, returns the free pages of all threads to the kernel at once.
+    /// Collects the calling thread's pages. With `force`, also returns the pages that any thread has released to the
+    /// kernel at once.
     safe fn mi_collect(force: bool);
+}
+
+/// Releases the empty pages of the calling thread, so that other threads can use them.
+///
+/// Sled's seven threads need this. They pad their writes with buffers of any size, but allocate too rarely for
+/// mimalloc to collect their pages by itself. A node would grow by about 1 MiB a minute, and by up to 60 MiB.
+pub(crate) fn release_empty_pages() {
+    // One forced collection would release them too, but would take the freed memory from the busy threads.
+    for _ in 0..COLLECTIONS_UNTIL_RELEASE {
+        mi_collect(false);
+    }
 }
 
 /// Starts a thread that returns freed memory to the kernel whenever the resident memory is close to `limit_bytes`.
@@ -57,9 +76,14 @@ fn time_to_fill(room_bytes: u64) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{Barrier, Mutex};
+
     use super::*;
 
     const MIB: u64 = 1 << 20;
+
+    /// Held by each test that measures the memory of the whole process.
+    static MEASURING: Mutex<()> = Mutex::new(());
 
     #[test]
     fn a_node_is_watched_more_closely_the_nearer_it_is_to_its_limit() {
@@ -72,6 +96,7 @@ mod tests {
 
     #[test]
     fn memory_that_another_thread_has_freed_goes_back_to_the_kernel() {
+        let _alone = MEASURING.lock();
         let use_and_free = || {
             let buffers = vec![vec![1_u8; 8 << 20]; 16];
             let while_used = resident_bytes();
@@ -81,5 +106,35 @@ mod tests {
         let while_used = std::thread::scope(|scope| scope.spawn(use_and_free).join().unwrap());
         mi_collect(true);
         assert!(resident_bytes() < while_used - 64 * MIB);
+    }
+
+    #[test]
+    fn idle_threads_keep_no_memory_for_the_sizes_that_they_have_used() {
+        const THREADS: usize = 16;
+        let _alone = MEASURING.lock();
+        let all_threads = Barrier::new(THREADS + 1);
+        let use_every_size_and_rest = || {
+            for kib in 10..=80 {
+                drop(std::hint::black_box(vec![vec![1_u8; kib << 10]; 400 / kib]));
+            }
+            release_empty_pages();
+            all_threads.wait();
+            // A thread that ends releases its pages anyway, so it stays until the memory is measured.
+            all_threads.wait();
+        };
+        mi_collect(true);
+        let before = resident_bytes();
+        let at_rest = std::thread::scope(|scope| {
+            for _ in 0..THREADS {
+                scope.spawn(use_every_size_and_rest);
+            }
+            all_threads.wait();
+            mi_collect(true);
+            let at_rest = resident_bytes();
+            all_threads.wait();
+            at_rest
+        });
+        let kept_mib = at_rest.saturating_sub(before) / MIB;
+        assert!(kept_mib < 24, "the threads keep {kept_mib} MiB");
     }
 }

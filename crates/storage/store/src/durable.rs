@@ -10,8 +10,17 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use crate::layout::format;
+
+static AFTER_EACH_WRITE: OnceLock<fn()> = OnceLock::new();
+
+/// Makes sled's own threads call `hook` after each of their writes. Sled has no such option, but it calls
+/// `sync_file_range` at that point. A process has one hook: later calls change nothing.
+pub fn call_after_each_write(hook: fn()) {
+    AFTER_EACH_WRITE.get_or_init(|| hook);
+}
 
 /// Replaces libc's `sync_file_range` in the whole program and always fails with ENOSYS, which every
 /// caller must handle: some kernels lack the call.
@@ -27,6 +36,9 @@ extern "C" fn sync_file_range(
     let _ = fd;
     #[cfg(test)]
     tests::note_sync(fd);
+    if let Some(hook) = AFTER_EACH_WRITE.get() {
+        hook();
+    }
     // SAFETY: libc gives each thread its own errno, valid for the thread's life.
     unsafe { *libc::__errno_location() = libc::ENOSYS };
     -1
@@ -120,5 +132,20 @@ pub(crate) mod tests {
     #[test]
     fn sled_calls_our_sync_file_range() {
         assert!(super::is_in_effect());
+    }
+
+    #[test]
+    fn the_threads_of_sled_call_the_hook_when_they_have_written() {
+        static CALLS_BY_SLED: AtomicUsize = AtomicUsize::new(0);
+        super::call_after_each_write(|| {
+            if std::thread::current().name().is_some_and(|name| name.starts_with("sled-io")) {
+                CALLS_BY_SLED.fetch_add(1, Ordering::SeqCst);
+            }
+        });
+        let dir = tempfile::tempdir().unwrap();
+        let db = sled::Config::new().path(dir.path()).flush_every_ms(None).open().unwrap();
+        db.insert("key", "value").unwrap();
+        db.flush().unwrap();
+        assert!(CALLS_BY_SLED.load(Ordering::SeqCst) > 0);
     }
 }

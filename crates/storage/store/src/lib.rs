@@ -22,7 +22,7 @@ pub use api::{
     CheckpointNumber, Error, Part, PartsPage, Pin, Root, Store, Stores, Switch, Unwanted,
 };
 pub use aside::OnDisk;
-pub use durable::is_in_effect as sync_fence_in_effect;
+pub use durable::{call_after_each_write, is_in_effect as sync_fence_in_effect};
 pub use limits::{PART_KEY_BYTES_MAX, PARTS_PER_SWEEP, PUT_PARTS_MAX};
 #[cfg(any(test, feature = "doubles"))]
 pub use memory::{Memory, SwitchFault};

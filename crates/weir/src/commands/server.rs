@@ -22,6 +22,7 @@ pub(crate) fn run(args: &Server) -> Result<(), CommandError> {
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     allocator::return_freed_memory_near(config.node.limits.process_memory)
         .map_err(|error| CommandError::machine(format!("cannot start a thread: {error}")))?;
+    store::call_after_each_write(allocator::release_empty_pages);
     let world = World {
         clock: Arc::new(base::SystemClock),
         entropy: Arc::new(base::OsEntropy),
