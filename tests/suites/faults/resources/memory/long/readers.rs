@@ -173,17 +173,23 @@ fn assert_that_small_requests_are_served(node: &Node) {
     grpc::block_on(async { grpc::connect([node.grpc()]).last_entry("results").await.unwrap() });
 }
 
+/// Names that no earlier group had. A node still runs the requests of readers that have left, and those would take
+/// the entries of a new group with the name of theirs.
+fn new_group_names(count: usize) -> Vec<String> {
+    static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
+    (0..count).map(|_| NEXT_NUMBER.fetch_add(1, SeqCst).to_string()).collect()
+}
+
 fn run_readers(cluster: &Cluster, shape: &Shape, read: Read, count: usize, pace: Duration) {
-    let groups = 0..shape.groups_count.min(count);
+    let groups = new_group_names(shape.groups_count.min(count));
     let mut client = cluster.client(0);
-    client.ask_all(groups.clone().map(|it| format!("XGROUP CREATE s {it} 0"))).unwrap();
+    client.ask_all(groups.iter().map(|it| format!("XGROUP CREATE s {it} 0"))).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let received_bytes = Arc::new(AtomicUsize::new(0));
-    for (node, group) in cluster.nodes.iter().rev().cycle().zip(groups.clone().cycle()).take(count)
-    {
+    for (node, group) in cluster.nodes.iter().rev().cycle().zip(groups.iter().cycle()).take(count) {
         let reader = Reader {
             address: read.address(node),
-            group: group.to_string(),
+            group: group.clone(),
             pace,
             received_bytes: received_bytes.clone(),
         };
@@ -205,7 +211,7 @@ fn run_readers(cluster: &Cluster, shape: &Shape, read: Read, count: usize, pace:
             wait::now() - began
         ),
     );
-    client.ask_all(groups.map(|it| format!("XGROUP DESTROY s {it}"))).unwrap();
+    client.ask_all(groups.iter().map(|it| format!("XGROUP DESTROY s {it}"))).unwrap();
 }
 
 fn read_in_every_way(shape: &Shape) {
