@@ -2,7 +2,12 @@
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
+
+use anyhow::Context;
+
+use crate::wait;
 
 /// A running program. Dropping it ends the program.
 pub struct Program {
@@ -21,6 +26,14 @@ impl Program {
         command.stdin(Stdio::null()).stderr(errors).stdout(file);
         let child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         Self { child, output }
+    }
+
+    /// Waits for its end.
+    ///
+    /// # Errors
+    /// It still runs after `limit`. The error includes its output.
+    pub fn wait_for_exit(&mut self, limit: Duration) -> anyhow::Result<ExitStatus> {
+        wait::until_exit("the program", limit, &mut self.child).with_context(|| self.output())
     }
 
     /// What it has written so far.

@@ -46,7 +46,7 @@ pub fn until_true(
     until(what, limit, || holds().then_some(()).context("not yet"))
 }
 
-/// Waits for the end of a child process, which the error calls `name`.
+/// Waits for the end of a child process. `name` stands for the process in the error.
 ///
 /// # Errors
 /// It still runs after `limit`.

@@ -141,7 +141,7 @@ fn verify(dir: &Path, scratch: &Path) -> Result<(Option<i32>, String)> {
     command.arg("verify").arg(dir).arg("--scratch").arg(scratch);
     let mut program = Program::start(command, scratch.join("verify.txt"));
     let status =
-        wait::until_exit("`weir verify`", timeouts::bound(VERIFY_WAIT), &mut program.child)?;
+        program.wait_for_exit(timeouts::bound(VERIFY_WAIT)).context("`weir verify` did not end")?;
     Ok((status.code(), program.output()))
 }
 

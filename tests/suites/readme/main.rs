@@ -181,8 +181,8 @@ fn nodes_from(cluster: &Cluster, first: usize) -> String {
 
 /// Waits for the end of a program.
 fn assert_success(program: &mut Program) {
-    let status = wait::until_exit("the program", HANG_LIMIT, &mut program.child);
-    assert!(status.with_context(|| program.output()).unwrap().success(), "{}", program.output());
+    let status = program.wait_for_exit(HANG_LIMIT).unwrap();
+    assert!(status.success(), "{}", program.output());
 }
 
 /// The pages of a folder, by their paths from the top of the project.

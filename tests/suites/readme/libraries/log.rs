@@ -126,7 +126,7 @@ fn the_writers_of_the_guide_stop_if_the_newest_entry_was_removed() {
     }
     for name in ["accounts", "pipeline"] {
         let mut writer = scene.start_example(name, &["ada", "1"], 0);
-        wait::until_exit("the writer", HANG_LIMIT, &mut writer.child).unwrap();
+        writer.wait_for_exit(HANG_LIMIT).unwrap();
         assert!(writer.output().contains("were removed"), "{}", writer.output());
     }
 }

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -140,13 +140,8 @@ impl Pods {
     #[track_caller]
     pub(super) fn wait_for_exit(&mut self, pod: u8, code: i32) -> String {
         let mut program = self.running.remove(&pod).unwrap();
-        let status = wait::until_exit("the pod", HANG_LIMIT, &mut program.child);
-        assert_eq!(
-            status.with_context(|| program.output()).unwrap().code(),
-            Some(code),
-            "{}",
-            program.output()
-        );
+        let status = program.wait_for_exit(HANG_LIMIT).unwrap();
+        assert_eq!(status.code(), Some(code), "{}", program.output());
         program.output()
     }
 
