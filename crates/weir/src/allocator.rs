@@ -4,8 +4,8 @@
 //! it keep about 100 MiB. So a thread returns that memory to the kernel when a node comes close to its limit. The
 //! thread never refuses a request and never frees what is in use.
 //!
-//! mimalloc also lets each thread keep an empty page for each size that it has used, about 8 MiB in all. Only that
-//! thread can release them.
+//! mimalloc also lets each thread keep an empty page for each size class that it has used, about 8 MiB in all. Only
+//! that thread can release them.
 
 #![expect(unsafe_code, reason = "the crate `mimalloc` has no wrapper for `mi_collect`")]
 
@@ -42,7 +42,8 @@ unsafe extern "C" {
 /// Sled's seven threads need this. They pad their writes with buffers of any size, but allocate too rarely for
 /// mimalloc to collect their pages by itself. A node would grow by about 1 MiB a minute, and by up to 60 MiB.
 pub(crate) fn release_empty_pages() {
-    // One forced collection would release them too, but would take the freed memory from the busy threads.
+    // One forced collection would release them too. But it also returns memory to the kernel that busy threads are
+    // about to reuse.
     for _ in 0..COLLECTIONS_UNTIL_RELEASE {
         mi_collect(false);
     }

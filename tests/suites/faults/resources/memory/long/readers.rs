@@ -174,7 +174,7 @@ fn assert_that_small_requests_are_served(node: &Node) {
 }
 
 /// Names that no earlier group had. A node still runs the requests of readers that have left, and those would take
-/// the entries of a new group with the name of theirs.
+/// the entries of a new group with the same name.
 fn new_group_names(count: usize) -> Vec<String> {
     static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
     (0..count).map(|_| NEXT_NUMBER.fetch_add(1, SeqCst).to_string()).collect()
