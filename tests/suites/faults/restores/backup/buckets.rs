@@ -192,7 +192,11 @@ impl Held {
 
     fn finish(mut self) {
         self.release.send(Fate::Passed).unwrap();
-        assert!(self.program.child.wait().unwrap().success(), "{}", self.program.output());
+        assert!(
+            self.program.wait_for_exit(HANG_LIMIT).unwrap().success(),
+            "{}",
+            self.program.output()
+        );
     }
 }
 
@@ -452,7 +456,11 @@ fn only_a_backup_that_is_stored_counts_in_the_metrics_and_an_interrupted_one_lea
     append(&deployment, 1, 200_000).unwrap();
     let mut held = Held::at(&deployment, &bucket, backup, "PUT /backups/weir/chunks/", 0);
     kill_process(Pid::from_child(&held.program.child), Signal::INT).unwrap();
-    assert!(!held.program.child.wait().unwrap().success(), "{}", held.program.output());
+    assert!(
+        !held.program.wait_for_exit(HANG_LIMIT).unwrap().success(),
+        "{}",
+        held.program.output()
+    );
     assert!(!has_backup());
     assert!(run(&format!("{backup} --keep-last 1")).contains("; freed"));
     assert!(has_backup());
