@@ -48,7 +48,7 @@ tests() {
     long) build_releases && run_tests --include-ignored ;;
     esac
 }
-released_commits=(0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2 e4b3211 c6baad6)
+released_commits=(0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2 e4b3211 c6baad6 7246cda)
 build_releases() { # commit...; by default all
     [ $# -gt 0 ] || set -- "${released_commits[@]}"
     export WEIR_TEST_RELEASED=$cache/released WEIR_TEST_COMMITS=$*

@@ -38,6 +38,8 @@ pub(crate) const SIXTH: Release = Release { commit: "3a98da2", stored_at_seconds
 pub(crate) const SEVENTH: Release = Release { commit: "e4b3211", stored_at_seconds: 1_798_894_300 };
 /// Format 16. Its time is right after the last write, too.
 pub(crate) const EIGHTH: Release = Release { commit: "c6baad6", stored_at_seconds: 1_799_040_725 };
+/// Format 17. Its time is right after the last write, too.
+pub(crate) const NINTH: Release = Release { commit: "7246cda", stored_at_seconds: 1_799_170_807 };
 
 impl Release {
     /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.
@@ -96,6 +98,14 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
         b"policy" => call(client, &[b"XGROUP", b"GETPOLICY", &key, &words[2]]),
         b"holds" => call(client, &[b"XGROUP", b"HOLDS", &key, &words[2]]),
         b"reasons" => call(client, &[b"XGROUP", b"REASONS", &key, &words[2]]),
+        b"states" => {
+            let entries = call(client, &[b"XRANGE", &key, b"-", b"+"]);
+            let state = |entry: &Json| {
+                let id = entry[0].as_str().unwrap().as_bytes();
+                call(client, &[b"XGROUP", b"STATE", &key, &words[2], id])
+            };
+            entries.as_array().unwrap().iter().map(state).collect()
+        }
         b"scheduled" => call(client, &[b"XSCHEDULED", &key, b"COUNT", b"1000"]),
         b"defaults" => call(client, &[b"XDEFAULTS", b"LIST"]),
         b"users" => call(client, &[b"ACL", b"LIST"]),
@@ -115,11 +125,29 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
     }
 }
 
+/// Recorded replies by their names.
+type Replies = serde_json::Map<String, Json>;
+
+fn check(cluster: &Cluster, replies: &Replies) {
+    let mut checked = 0;
+    for index in 0..cluster.nodes.len() {
+        let mut client = cluster.client(index);
+        for (name, want) in replies.iter().filter(|(name, _)| *name != "version") {
+            let got = reply_to(&mut client, name);
+            assert!(got == *want, "node {}: {name}: {got}\nis not\n{want}", index + 1);
+            checked += 1;
+        }
+    }
+    assert!(checked > 30 * cluster.nodes.len(), "{checked}");
+}
+
 /// The data directories that a released version has stored, and what it answered.
 pub(crate) struct Stored {
     release: Release,
     dir: tempfile::TempDir,
-    want: serde_json::Map<String, Json>,
+    want: Replies,
+    /// The replies at the time of the backup, which lacks the last writes of some releases.
+    want_of_backup: Replies,
     clocks: Clocks,
     _ports: Ports,
 }
@@ -138,10 +166,14 @@ impl Stored {
             .output()
             .unwrap();
         assert!(unpacked.status.success(), "{unpacked:?}");
-        let want = std::fs::read_to_string(dir.path().join("want.json")).unwrap();
-        let want: serde_json::Map<String, Json> = serde_json::from_str(&want).unwrap();
+        let read = |name| -> Option<Replies> {
+            let text = std::fs::read_to_string(dir.path().join(name)).ok()?;
+            Some(serde_json::from_str(&text).unwrap())
+        };
+        let want = read("want.json").unwrap();
+        let want_of_backup = read("want-backup.json").unwrap_or_else(|| want.clone());
         let clocks = Clocks::find().expect("tests/runner/fault-tools.sh installs it");
-        Self { release, dir, want, clocks, _ports: ports }
+        Self { release, dir, want, want_of_backup, clocks, _ports: ports }
     }
 
     pub(crate) fn cluster(&self) -> Cluster {
@@ -181,23 +213,14 @@ impl Stored {
     }
 
     pub(crate) fn check(&self, cluster: &Cluster) {
-        let mut checked = 0;
-        for index in 0..cluster.nodes.len() {
-            let mut client = cluster.client(index);
-            for (name, want) in self.want.iter().filter(|(name, _)| *name != "version") {
-                let got = reply_to(&mut client, name);
-                assert!(got == *want, "node {}: {name}: {got}\nis not\n{want}", index + 1);
-                checked += 1;
-            }
-        }
-        assert!(checked > 30 * cluster.nodes.len(), "{checked}");
+        check(cluster, &self.want);
     }
 
     /// Checks restores of the backup, of the repository and of stopped nodes. Then starts and checks the
     /// stored cluster.
     pub(crate) fn check_backups_and_start(&self) -> Cluster {
         for backup in [self.backup(), self.repository()] {
-            self.check(&self.restore(&backup, &Options::one_node()));
+            check(&self.restore(&backup, &Options::one_node()), &self.want_of_backup);
         }
         self.check_backup_of_stopped_nodes();
         let mut cluster = self.cluster();

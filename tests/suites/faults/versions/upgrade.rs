@@ -15,7 +15,7 @@ use weir_proto::v1::FetchRequest;
 use weir_proto::v1::groups_client::GroupsClient;
 
 use crate::versions::released::{
-    EIGHTH, FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, Stored, THIRD,
+    EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, Stored, THIRD,
 };
 
 #[test]
@@ -109,6 +109,7 @@ fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
         (SIXTH, 14),
         (SEVENTH, 15),
         (EIGHTH, 16),
+        (NINTH, 17),
     ] {
         let stored = Stored::unpack(release);
         let mut cluster = stored.cluster();
@@ -225,6 +226,19 @@ fn data_backup_and_repository_of_the_eighth_release_are_read_completely() {
     tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
     client.ask_all(OF_FORMAT_17.map(String::from)).unwrap();
     client.ask("DEL newest");
+    cluster.restart(0).unwrap();
+    stored.check(&cluster);
+    cluster.wait_equal(HANG_LIMIT).unwrap();
+}
+
+#[test]
+#[ignore = "needs Python and libfaketime"]
+fn data_backup_and_repository_of_the_ninth_release_are_read_completely() {
+    let stored = Stored::unpack(NINTH);
+    let mut cluster = stored.check_backups_and_start();
+    assert_eq!(cluster.status().unwrap()["format"], 17);
+    let (done, said) = finish(&cluster);
+    assert!(done, "{said}");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();

@@ -16,7 +16,7 @@ use crate::script::{self, Request, Words};
 use crate::stored::Stored;
 
 /// The digests of the short and of the long form. They are never updated.
-const DIGESTS: [(Rules, u64, u64); 7] = [
+const DIGESTS: [(Rules, u64, u64); 8] = [
     (Rules::V1, 0xbfbf_a47c_9562_9b51, 0x9a33_935f_3d02_5e7f),
     (Rules::V11, 0x4e7f_2409_6273_d173, 0x4fec_0f58_7b1c_5471),
     (Rules::V12, 0x3382_577e_9dcc_9f90, 0x2e54_57f2_e829_2940),
@@ -24,6 +24,7 @@ const DIGESTS: [(Rules, u64, u64); 7] = [
     (Rules::V14, 0xe973_78e3_a212_e334, 0xb3fd_af94_8e50_e55b),
     (Rules::V15, 0x0ff2_591e_f818_30e8, 0x2388_bb65_a8bf_955e),
     (Rules::V16, 0x6ece_80b5_0607_31f8, 0xa22f_f214_aeb6_8f98),
+    (Rules::V17, 0x9e17_0fa2_8290_17f7, 0x6c7b_b2b2_cc59_4459),
 ];
 
 /// Requests with their weights. `G` stands for a group, `ID` and `TOKEN` for a recent delivery of it, and
@@ -51,6 +52,21 @@ const REQUESTS: &[(usize, &str)] = &[
     (8, "would group G ann ||claim_10|noack |deferslast|call_1|call_2 streams s >"),
 ];
 
+/// Further requests, for the rules that have the states and outcomes of jobs.
+const JOB_REQUESTS: &[(usize, &str)] = &[
+    (4, "xcancel s G ID"),
+    (2, "xcancel s G AHEAD"),
+    (2, "xcomplete s G ID result"),
+    (2, "xstate s G ID AHEAD"),
+    (1, "redrive {s}d - + addmissing"),
+    (2, "xadd_s_idmp_p_1_*_k_a|xaddall_s_idmp_p_1_k=a|xaddall_s_idmp_p_1_k=a_k=b"),
+    (1, "multi ; xack s G ID ; xadd s iflast ID * k a"),
+    (
+        3,
+        "xgroup setpolicy s G |ackwait_20 deadletter_{s}d |orderby_k|priorityby_k keepoutcomes_200",
+    ),
+];
+
 const POLICY: &str = "xgroup setpolicy s G |ackwait_20|ackwait_100 |backoff_0,30 \
     |deadletter_{s}d|maxdeliver_2_deadletter_{s}d|maxdeliver_5_deadletter_{s}d ||protect \
     ||orderby_k|orderby_k_maxpending_4|maxpending_1|maxpending_4_jitter_50|fairby_k|maxpending_3_fairby_k|\
@@ -58,6 +74,7 @@ const POLICY: &str = "xgroup setpolicy s G |ackwait_20|ackwait_100 |backoff_0,30
 
 struct Run<'a> {
     shard: Stored,
+    rules: Rules,
     random: SeededEntropy,
     stamp: Stamp,
     /// Released versions kept queues in memory. Evicting them must make no difference.
@@ -80,6 +97,7 @@ impl Run<'_> {
             .replace('_', " ")
             .replace('G', &format!("g{group}"))
             .replace("ID", id)
+            .replace("AHEAD", &format!("{}-0", self.stamp.now_ms - 1))
             .replace("TOKEN", &token.to_string());
         let mut words = Words::new(&line);
         match words.request() {
@@ -123,8 +141,11 @@ impl Run<'_> {
             4 => self.shard.evict(),
             5 => self.save(),
             _ => {
-                let patterns =
-                    REQUESTS.iter().flat_map(|(weight, it)| std::iter::repeat_n(*it, *weight));
+                let of_jobs = JOB_REQUESTS.iter().filter(|_| self.rules >= Rules::V17);
+                let patterns = REQUESTS
+                    .iter()
+                    .chain(of_jobs)
+                    .flat_map(|(weight, it)| std::iter::repeat_n(*it, *weight));
                 self.request(
                     self.pick([0, self.pick(0..self.delivered.len())]),
                     self.pick(patterns),
@@ -150,6 +171,7 @@ fn digest_under(rules: Rules) -> u64 {
         let groups_count = if seed % 4 == 0 { 40 } else { 1 };
         let mut run = Run {
             shard: Stored::under(rules),
+            rules,
             random: SeededEntropy::new(seed),
             stamp: Stamp { now_ms: 1 },
             evicts_streams: seed % 2 == 1,

@@ -17,10 +17,10 @@ use super::{
     has_strict_rules, restart_as, use_newer_requests, wait_for_strict_rules,
 };
 use crate::versions::released::{
-    EIGHTH, FIFTH, FIRST, FOURTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD,
+    EIGHTH, FIFTH, FIRST, FOURTH, NINTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD,
 };
 
-const RELEASES: [Release; 8] = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH];
+const RELEASES: [Release; 9] = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH];
 
 /// Sends random requests whose effect differs between the rules, and waits until all replicas agree.
 fn use_policies(cluster: &Cluster, seed: u64) {

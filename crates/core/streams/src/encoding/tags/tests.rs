@@ -23,17 +23,11 @@ const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 
 /// The newest released format, and the tags that its programs can decode. They change only when a further
 /// format is released.
-const RELEASED_FORMAT: u32 = 16;
+const RELEASED_FORMAT: u32 = 17;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 5] = [
-    ("reply", 240..=241, Feature::Jobs),
-    ("refusal", 240..=241, Feature::Jobs),
-    ("state of a job", 0..=5, Feature::Jobs),
-    ("cause of waiting", 1..=6, Feature::Jobs),
-    ("end of a job", 1..=3, Feature::Jobs),
-];
+const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 0] = [];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;
