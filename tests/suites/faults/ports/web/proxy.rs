@@ -29,10 +29,9 @@ fn behind_the_proxy_of_the_manual_names_stay_whole_and_no_failure_passes_for_an_
     assert!(export.line().is_some_and(|line| line.starts_with("{\"id\"")));
     cluster.nodes[0].kill();
     let lines_count = std::iter::from_fn(|| export.line()).count();
-    assert!(
-        lines_count < 399 && !export.wait_for_exit(HANG_LIMIT).unwrap().success(),
-        "{lines_count}"
-    );
+    let has_ended = || export.child.try_wait().unwrap().is_some();
+    tests::wait::until_true("the export to end", HANG_LIMIT, has_ended).unwrap();
+    assert!(lines_count < 399 && !export.child.wait().unwrap().success(), "{lines_count}");
 
     let events = format!("{base}/v1/streams/s/events?lastEventId=");
     let follow = ["--no-buffer", "--include", "-H", "Accept: text/event-stream", &events];
