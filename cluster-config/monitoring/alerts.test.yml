@@ -273,7 +273,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "warning", job: "weir", stream: "s", group: "g", entry: "7-0"}
             exp_annotations:
-              summary: 'Entry 7-0 of group g keeps the finished entries of s on disk. Set MAXDELIVER.'
+              summary: 'Group g has not finished entry 7-0, and holds back the retention of s.'
               runbook: docs/operations/recovery.md#a-group-is-stuck
   - input_series:
       - {series: 'weir_node_sick{job="weir",instance="a",cause="processor"}', values: '0 0 1x40'}

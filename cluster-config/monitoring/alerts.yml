@@ -198,7 +198,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Entry {{ $labels.entry }} of group {{ $labels.group }} keeps the finished entries of {{ $labels.stream }} on disk. Set MAXDELIVER."
+          summary: "Group {{ $labels.group }} has not finished entry {{ $labels.entry }}, and holds back the retention of {{ $labels.stream }}."
           runbook: docs/operations/recovery.md#a-group-is-stuck
       - alert: WeirBacklogFull
         # A backlog that hovers at its limit is seldom full at the moment of a scrape.

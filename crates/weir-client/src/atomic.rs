@@ -64,6 +64,11 @@ impl AppendMulti {
     pub fn once(self, producer: impl Into<String>, request_id: impl Into<String>) -> Self {
         Self { conditions: self.conditions.once(producer, request_id), ..self }
     }
+
+    /// As [`Conditions::first_wins`].
+    pub fn first_wins(self) -> Self {
+        Self { conditions: self.conditions.first_wins(), ..self }
+    }
 }
 
 impl Client {
@@ -77,6 +82,7 @@ impl Client {
     pub async fn append_multi(&self, multi: AppendMulti) -> Result<Vec<Vec<EntryId>>, Error> {
         self.require_format(FORMAT_APPLICATIONS).await?;
         let AppendMulti { mut appends, conditions } = multi;
+        let first_wins = conditions.first_wins;
         let (producer, request_id) = conditions
             .into_request()?
             .unwrap_or_else(|| (SHARED_PRODUCER.to_owned(), random::name()));
@@ -93,7 +99,8 @@ impl Client {
             last_id: last_id.map(Into::into),
             ..Default::default()
         });
-        let message = v1::AppendMultiRequest { appends: appends.collect(), producer, request_id };
+        let message =
+            v1::AppendMultiRequest { appends: appends.collect(), producer, request_id, first_wins };
         let response =
             span.end(self.idempotent_on(route, message, method!(streams, append_multi)).await)?;
         let mut ids = response.ids.into_iter().map(EntryId::from);
@@ -119,6 +126,7 @@ impl Client {
             stream_bytes: append.stream,
             entries: new_entries(append.entries),
             last_id: conditions.last_id.map(Into::into),
+            first_wins: conditions.first_wins,
             ..Default::default()
         };
         let response = match conditions.into_request()? {

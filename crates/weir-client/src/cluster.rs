@@ -36,6 +36,8 @@ pub(crate) const FORMAT_NO_OVERLAP: u32 = 14;
 pub(crate) const FORMAT_APPLICATIONS: u32 = 16;
 /// The first cluster format version with outcomes, cancellations and priorities of jobs.
 pub(crate) const FORMAT_JOBS: u32 = 17;
+/// The first cluster format version in which retention keeps the jobs of every group, unless the group opts out.
+pub(crate) const FORMAT_PROTECTION: u32 = 18;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]

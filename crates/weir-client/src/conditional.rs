@@ -12,6 +12,7 @@ use crate::{Append, Client, Detail, EntryId, Error};
 pub struct Conditions {
     pub(crate) last_id: Option<EntryId>,
     request: Option<(String, String)>,
+    pub(crate) first_wins: bool,
 }
 
 impl Conditions {
@@ -22,10 +23,17 @@ impl Conditions {
     }
 
     /// Appends only if the stream doesn't remember this request of this producer. Otherwise the append
-    /// returns the id of the earlier entry, whatever the last id is.
+    /// returns the id of the earlier entry, whatever the last id is. If its fields differ from those of that entry, it fails
+    /// with [`Error::Refused`] and the reason `REQUEST_ID_REUSED`.
     #[must_use]
     pub fn once(self, producer: impl Into<String>, request_id: impl Into<String>) -> Self {
         Self { request: Some((producer.into(), request_id.into())), ..self }
+    }
+
+    /// Lets a repeat of the request succeed although its fields differ. The first entry stays.
+    #[must_use]
+    pub fn first_wins(self) -> Self {
+        Self { first_wins: true, ..self }
     }
 
     /// The producer's name and the request id, which make an append safe to retry. Fails if the name is empty.
@@ -70,8 +78,11 @@ impl Client {
         self.require_format(FORMAT_CONDITIONS).await?;
         let span = self.tracing().sending(&append.stream, [&mut append.fields]);
         let route = Route::LeaderOf(append.stream.clone());
-        let message =
-            v1::AppendRequest { last_id: conditions.last_id.map(Into::into), ..append.into() };
+        let message = v1::AppendRequest {
+            last_id: conditions.last_id.map(Into::into),
+            first_wins: conditions.first_wins,
+            ..append.into()
+        };
         let response = match conditions.into_request()? {
             None => self.unary_on(route, Effect::Write, message, method!(streams, append)).await,
             Some((producer, request_id)) => {

@@ -69,9 +69,13 @@ impl Declaration {
         self.with("dead_letter_stream", |it| it.dead_letter_stream_bytes = stream.into())
     }
 
-    /// Sets whether retention keeps the entries that the group still needs.
-    pub fn protect(self, is_on: bool) -> Self {
-        self.with("protect", |it| it.protect = is_on)
+    /// Sets whether retention and idle time keep the group's unfinished jobs. By default they do.
+    pub fn protect(mut self, is_on: bool) -> Self {
+        self.options.retain(|name| name != "protect" && name != "no_protect");
+        self.with(if is_on { "protect" } else { "no_protect" }, |it| {
+            it.protect = is_on;
+            it.no_protect = (!is_on).then_some(true);
+        })
     }
 
     /// Delivers the entries with the same value in this field one at a time, in order.
@@ -120,9 +124,8 @@ impl Declaration {
         self.with_job_option("keep_outcomes_ms", |it| it.keep_outcomes_ms = ms(time))
     }
 
-    /// Removes finished entries this long after their append, by the stream's retention and
-    /// [`Declaration::protect`]. It is refused while another group of the stream lacks that option.
-    /// A later group gets it from [`ConsumerGroup::declare`], but not from [`ConsumerGroup::create`].
+    /// Removes finished entries this long after their append, by the stream's retention. If the stream keeps entries for
+    /// longer, it goes on doing so, and the declaration has a warning.
     pub fn keep_finished(self, age: Duration) -> Self {
         Self { keep_finished: Some(age), ..self }
     }

@@ -60,9 +60,17 @@ impl EntryPage {
             entries: response.entries.into_iter().map(Entry::from).collect(),
             trimmed_id: response.trimmed_id.map(EntryId::from),
             position: None,
-            position_lost: None,
+            position_lost: response
+                .position_lost
+                .map(|it| EntryId::from(it.last_id.unwrap_or_default())),
             is_caught_up: false,
         })
+    }
+
+    pub(crate) fn check_position(&self) -> Result<(), Error> {
+        let message = "the stream ends before the position of this read: it was deleted, has expired or was restored";
+        self.position_lost
+            .map_or(Ok(()), |_| Err(Error::NotFound(Detail::because("POSITION_LOST", message))))
     }
 
     /// Returns the entries, for a reader that must miss none.
@@ -71,9 +79,13 @@ impl EntryPage {
     ///
     /// [`Error::NotFound`] with the reason `TRIMMED`, if the page has a `trimmed_id`.
     pub fn without_gap(self) -> Result<Vec<Entry>, Error> {
-        let Some(id) = self.trimmed_id else { return Ok(self.entries) };
-        let detail = Detail::new(format!("entries up to {id} were trimmed before they were read"));
-        Err(Error::NotFound(Detail { reason: "TRIMMED".to_owned(), ..detail }))
+        self.check_trimmed().map(|()| self.entries)
+    }
+
+    pub(crate) fn check_trimmed(&self) -> Result<(), Error> {
+        let Some(id) = self.trimmed_id else { return Ok(()) };
+        let message = format!("entries up to {id} were trimmed before they were read");
+        Err(Error::NotFound(Detail::because("TRIMMED", message)))
     }
 }
 

@@ -10,8 +10,10 @@ use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
-use crate::cluster::{FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_JOBS, FORMAT_QUEUES, FORMAT_QUOTAS};
-use crate::error::Effect;
+use crate::cluster::{
+    FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_JOBS, FORMAT_PROTECTION, FORMAT_QUEUES, FORMAT_QUOTAS,
+};
+use crate::error::{Detail, Effect};
 use crate::policy::ms;
 use crate::shared_reads::{Read, ReadResult};
 use crate::{
@@ -314,31 +316,60 @@ impl ConsumerGroup {
         Ok(requeued)
     }
 
-    /// Makes dead letters pending again, by their ids in the dead-letter stream. `add_missing` appends
-    /// entries anew that no longer exist; all groups of the stream then get them.
+    /// Frees the keys that cancelled jobs still keep because their workers have not reported, and returns their number.
+    /// It frees only those of `consumer`, if that is given, and of workers that have been silent for `idle`.
     ///
     /// # Errors
     ///
-    /// Many ids take several requests. Those before an error have taken effect.
+    /// The group doesn't exist, or the user may not requeue its jobs.
+    pub async fn free_cancelled(
+        &self,
+        consumer: Option<Bytes>,
+        idle: Duration,
+    ) -> Result<u64, Error> {
+        let cancelled = Some(v1::CancelledRuns { consumer, idle_ms: ms(idle) });
+        let message = about!(self, RequeueRequest { cancelled });
+        Ok(self
+            .checked()
+            .await?
+            .unary(Effect::Write, message, method!(groups, requeue))
+            .await?
+            .freed)
+    }
+
+    /// Makes dead letters pending again, by their own ids or by those of their jobs. `add_missing` appends
+    /// entries anew that no longer exist; the stream's other groups skip those.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`] if an id names no dead letter of the group. [`Error::Refused`] with the reason `LETTERS_KEPT`
+    /// if some dead letters stay; the others were redriven. Many ids take several requests, and those before an error
+    /// have taken effect.
     pub async fn redrive(&self, ids: &[EntryId], add_missing: bool) -> Result<Redriven, Error> {
         let mut sum = Redriven::default();
         for ids in ids.chunks(limits::REDRIVE_IDS) {
             let ids = ids.iter().copied().map(Into::into).collect();
             sum += self.redrive_step(about!(self, RedriveRequest { ids, add_missing })).await?.0;
         }
-        Ok(sum)
+        sum.check_complete(add_missing).map(|()| sum)
     }
 
     /// [`ConsumerGroup::redrive`] for all dead letters that the group has now. Each item is one step,
-    /// which runs when the item is requested.
+    /// which runs when the item is requested. If some dead letters stay, an error follows the last step.
     pub fn redrive_all(&self, add_missing: bool) -> BoxStream<'static, Result<Redriven, Error>> {
-        let group = self.clone();
-        pages::items(move |page_token| {
-            let group = group.clone();
+        let start = (self.clone(), Some(Bytes::new()), Redriven::default());
+        let steps = stream::try_unfold(start, move |(group, page_token, mut sum)| async move {
+            let Some(page_token) = page_token else {
+                return sum.check_complete(add_missing).map(|()| None);
+            };
             let all = true;
-            let message = about!(group, RedriveRequest { all, add_missing, page_token });
-            async move { group.redrive_step(message).await.map(|(step, next)| (vec![step], next)) }
-        })
+            let (step, next) = group
+                .redrive_step(about!(group, RedriveRequest { all, add_missing, page_token }))
+                .await?;
+            sum += step;
+            Ok(Some((step, (group, Some(next).filter(|it| !it.is_empty()), sum))))
+        });
+        Box::pin(steps)
     }
 
     async fn redrive_step(&self, message: v1::RedriveRequest) -> Result<(Redriven, Bytes), Error> {
@@ -356,6 +387,9 @@ impl ConsumerGroup {
     /// Returns the client after checking that the cluster's format supports groups and every option of
     /// `policy`. Older nodes would ignore newer options.
     async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
+        if policy.is_some_and(|policy| policy.no_protect == Some(true)) {
+            self.client.require_format(FORMAT_PROTECTION).await?;
+        }
         let job_options = policy.and_then(|policy| policy.job_options.as_ref());
         if job_options.is_some_and(|options| *options != JobOptions::default()) {
             self.client.require_format(FORMAT_JOBS).await?;
@@ -369,6 +403,22 @@ impl ConsumerGroup {
             self.client.require_format(FORMAT_QUEUES).await?;
         }
         self.checked().await
+    }
+}
+
+impl Redriven {
+    fn check_complete(self, add_missing: bool) -> Result<(), Error> {
+        let Self { redriven, kept } = self;
+        let cause = match add_missing {
+            _ if kept == 0 => return Ok(()),
+            true => {
+                "the group has no room for them, or they have no fields; try again when it has fewer waiting jobs"
+            }
+            false => "their entries no longer exist; `add_missing` appends those anew",
+        };
+        let message =
+            format!("{redriven} dead letters were redriven, but {kept} stay, because {cause}");
+        Err(Error::Refused(Detail::because("LETTERS_KEPT", message)))
     }
 }
 

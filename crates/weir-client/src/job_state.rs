@@ -48,6 +48,8 @@ pub enum JobState {
         due_in: Duration,
         /// Why it was last given back.
         reason: String,
+        /// Whether the job has not failed, but was put off by its worker.
+        is_snoozed: bool,
     },
     /// The job is not delivered again by itself, as after a rejection in a group without a dead-letter stream.
     #[non_exhaustive]
@@ -107,11 +109,15 @@ impl JobState {
     ///
     /// # Errors
     ///
-    /// [`Error::Refused`] with the reason `JOB_FAILED` if the job is dead or cancelled, and with `NO_OUTCOME` in any other
-    /// state.
+    /// [`Error::Refused`] with the reason `JOB_FAILED` if the job is dead or cancelled, with `RESULT_DROPPED` if it is done but
+    /// its result was not kept, and with `NO_OUTCOME` in any other state.
     pub fn result(self) -> Result<JobResult, Error> {
         let name = self.name();
         match self {
+            Self::Done { result: JobResult::Dropped, .. } => Err(Error::Refused(Detail::because(
+                "RESULT_DROPPED",
+                "the job is done, but its result was dropped: it was over 8 KiB or could not be encoded, or the cluster had no room for it".to_owned(),
+            ))),
             Self::Done { result, .. } => Ok(result),
             Self::Dead { reason, .. } | Self::Cancelled { reason, .. } => {
                 let colon = if reason.is_empty() { "" } else { ": " };
@@ -139,9 +145,12 @@ impl From<v1::Job> for JobState {
                 Self::Waiting { waits_for, blocking_id: blocking_id.map(Into::into) }
             }
             v1::JobState::Running => Self::Running { consumer, deliveries },
-            v1::JobState::Retrying => {
-                Self::Retrying { deliveries, due_in: Duration::from_millis(job.due_in_ms), reason }
-            }
+            v1::JobState::Retrying => Self::Retrying {
+                deliveries,
+                due_in: Duration::from_millis(job.due_in_ms),
+                reason,
+                is_snoozed: job.snoozed,
+            },
             v1::JobState::Parked => Self::Parked { reason },
             v1::JobState::Done if job.result_dropped => {
                 Self::Done { result: JobResult::Dropped, ended_at }

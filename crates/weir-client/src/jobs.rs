@@ -40,7 +40,13 @@ impl ConsumerGroup {
         let id = Some(id.into());
         let reason = reason.into();
         let message = about!(self, CancelJobRequest { id, reason });
-        self.client.idempotent(message, method!(groups, cancel_job)).await.map(Into::into)
+        let first =
+            self.client.unary(Effect::Write, message.clone(), method!(groups, cancel_job)).await;
+        let Err(unknown @ Error::Unknown(_)) = first else { return first.map(Into::into) };
+        // A group without outcomes forgets a job that the first attempt has cancelled, and that job may be running.
+        let repeated =
+            self.client.idempotent(message, method!(groups, cancel_job)).await.map(JobState::from);
+        repeated.ok().filter(|state| *state != JobState::Unknown).ok_or(unknown)
     }
 
     /// Reads the states of jobs. The reply may omit the last ids, but never the first.

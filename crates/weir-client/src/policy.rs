@@ -20,8 +20,12 @@ pub struct Policy {
     /// After how many deliveries an entry is given up, and the stream that it moves to. With 0
     /// deliveries there is no limit, and only rejected entries move.
     pub dead_letter: Option<(u32, Bytes)>,
-    /// Retention keeps the entries that the group has yet to deliver or that are pending.
+    /// States the default: retention keeps the group's unfinished jobs. A cluster before format 18 keeps them only with
+    /// this option.
     pub protect: bool,
+    /// With `Some(true)`, retention and idle time may remove the group's unfinished jobs. With `None`, a group keeps what
+    /// it has. The status of a protected group has `None`.
+    pub no_protect: Option<bool>,
     /// The options that hold deliveries back. With `None`, a group keeps the controls that it has;
     /// [`Controls::default`] removes them. The status of a group without controls has `None`.
     pub controls: Option<Controls>,
@@ -41,6 +45,7 @@ impl Default for Policy {
             backoff: Vec::new(),
             dead_letter: None,
             protect: false,
+            no_protect: None,
             controls: None,
             quotas: None,
             job_options: None,
@@ -68,10 +73,16 @@ impl Policy {
         Self { dead_letter: Some((deliveries_max, stream.into())), ..self }
     }
 
-    /// Keeps retention from removing entries that the group still needs.
+    /// Keeps retention from removing the group's unfinished jobs, which is the default.
     #[must_use]
     pub fn protect(self) -> Self {
-        Self { protect: true, ..self }
+        Self { protect: true, no_protect: None, ..self }
+    }
+
+    /// Lets retention and idle time remove the group's unfinished jobs.
+    #[must_use]
+    pub fn no_protect(self) -> Self {
+        Self { protect: false, no_protect: Some(true), ..self }
     }
 
     /// Replaces all controls: order by key, the limit of pending entries, and jitter.
@@ -103,6 +114,7 @@ impl From<Policy> for v1::Policy {
             dead_letter_stream: String::new(),
             dead_letter_stream_bytes,
             protect: policy.protect,
+            no_protect: policy.no_protect,
             controls: policy.controls.map(Into::into),
             quotas: policy.quotas.map(Into::into),
             job_options: policy.job_options.map(Into::into),
@@ -119,6 +131,7 @@ impl From<v1::Policy> for Policy {
             dead_letter: (!stream.is_empty() || policy.deliveries_max > 0)
                 .then_some((policy.deliveries_max, stream)),
             protect: policy.protect,
+            no_protect: policy.no_protect,
             controls: policy.controls.map(Into::into),
             quotas: policy.quotas.map(Into::into),
             job_options: policy.job_options.map(Into::into),

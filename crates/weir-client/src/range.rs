@@ -28,6 +28,8 @@ pub struct Range {
     pub limit: Option<u64>,
     /// Read from the greatest id to the smallest.
     pub reverse: bool,
+    /// Go on if entries from `start` on were trimmed, or if the stream ends well before `start`. Otherwise the read fails then.
+    pub allows_gaps: bool,
 }
 
 impl Range {
@@ -43,10 +45,18 @@ impl Range {
         self
     }
 
-    /// Starts at the first entry whose id has this time or a later one.
+    /// Goes on if entries from the start on were trimmed. The pages of a [`Search`] then report that.
+    #[must_use]
+    pub fn allow_gaps(mut self) -> Self {
+        self.allows_gaps = true;
+        self
+    }
+
+    /// Starts at the first entry whose id has this time or a later one, and allows gaps.
     #[must_use]
     pub fn since(self, time: SystemTime) -> Self {
         self.start(EntryId::new(time.duration_since(UNIX_EPOCH).map_or(0, policy::ms), 0))
+            .allow_gaps()
     }
 
     /// Ends at this id, inclusive.
@@ -87,6 +97,11 @@ impl Range {
         Some(self)
     }
 
+    /// Whether the read goes on from an earlier one, and so must miss nothing.
+    fn resumes(&self) -> bool {
+        !self.allows_gaps && self.start > Some(EntryId::MIN)
+    }
+
     fn is_empty(&self) -> bool {
         self.limit == Some(0) || matches!((self.start, self.end), (Some(a), Some(b)) if a > b)
     }
@@ -102,6 +117,7 @@ impl Range {
             having: selection.having.clone(),
             end_at_last: ends_at_last,
             allow_empty_pages: true,
+            report_position_lost: self.resumes(),
             message_bytes_max: limits::MESSAGE_BYTES_MAX as u64,
             ..v1::RangeRequest::default()
         }
@@ -150,18 +166,20 @@ struct RangeReader {
     call: Option<(ChosenNode, Streaming<v1::RangeResponse>)>,
     selection: Selection,
     ends_at_last: bool,
+    fails_at_gaps: bool,
 }
 
 impl Client {
     /// Reads entries in order. If a node fails, the read continues at another one after the last
-    /// entry returned. If entries after its position were trimmed, it logs a warning through `tracing`.
+    /// entry returned. If entries after its position were trimmed, a read with a `start` other than 0-0 fails with
+    /// [`Error::NotFound`] and the reason `TRIMMED`. Any other, and one that allows gaps, logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn range(
         &self,
         range: Range,
     ) -> impl Stream<Item = Result<Entry, Error>> + Send + Unpin + use<> {
-        entry_page::entries(range.stream.clone(), self.range_pages(range, ""))
+        entry_page::entries(range.stream.clone(), self.search(Search::of(range)))
     }
 
     /// As [`Client::range`], in pages that report progress and trimmed entries. Unless `filter` is empty,
@@ -171,13 +189,14 @@ impl Client {
         range: Range,
         filter: impl Into<String>,
     ) -> BoxStream<'static, Result<EntryPage, Error>> {
-        self.search(Search::of(range).containing(filter))
+        self.search(Search::of(range.allow_gaps()).containing(filter))
     }
 
-    /// As [`Client::range_pages`], with further options.
+    /// As [`Client::range`], in pages and with further options.
     pub fn search(&self, search: Search) -> BoxStream<'static, Result<EntryPage, Error>> {
         let Search { range, selection, ends_at_last } = search;
         let reader = RangeReader {
+            fails_at_gaps: range.resumes(),
             client: self.clone(),
             range: Some(range),
             call: None,
@@ -227,7 +246,12 @@ impl RangeReader {
         };
         let Some(response) = response else { return Ok(None) };
         self.range = self.range.take().and_then(|range| range.after(&response));
-        EntryPage::new(response, &self.selection, self.ends_at_last).map(Some)
+        let page = EntryPage::new(response, &self.selection, self.ends_at_last)?;
+        if self.fails_at_gaps {
+            page.check_trimmed()?;
+            page.check_position()?;
+        }
+        Ok(Some(page))
     }
 
     /// Gets the next page from the current node, or from another one if that fails. `None` is the

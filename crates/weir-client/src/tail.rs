@@ -11,7 +11,7 @@ use crate::connect::ChosenNode;
 use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
 use crate::heartbeat::Heartbeats;
-use crate::{Client, Detail, Entry, EntryId, EntryPage, Error, entry_page, limits};
+use crate::{Client, Entry, EntryId, EntryPage, Error, entry_page, limits};
 
 /// A stream to follow, for [`Client::follow`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +23,7 @@ pub struct Follow {
     selection: Selection,
     until: String,
     reports_caught_up: bool,
+    allows_gaps: bool,
 }
 
 impl Follow {
@@ -32,8 +33,16 @@ impl Follow {
     }
 
     /// Begins after this id. 0-0 is the beginning of the stream.
+    ///
+    /// A read that begins after any other id must miss nothing. It fails with [`Error::NotFound`] and the reason `TRIMMED`
+    /// if later entries were trimmed, or `POSITION_LOST` if the stream was deleted, has expired or was restored.
     pub fn after(self, id: EntryId) -> Self {
         Self { after: Some(id), ..self }
+    }
+
+    /// Lets the read go on after a gap, which its pages then report.
+    pub fn allow_gaps(self) -> Self {
+        Self { allows_gaps: true, ..self }
     }
 
     /// Selects the entries that contain this text, or that have the field `NAME=VALUE`.
@@ -48,7 +57,7 @@ impl Follow {
         self
     }
 
-    /// Ends after the first entry with the field `NAME`, or with exactly `NAME=VALUE`. If the stream is deleted, expires
+    /// Ends after the first entry with exactly `NAME=VALUE`, or whose `NAME` is not `false` or `0`. If the stream is deleted, expires
     /// or is restored to an earlier state, the read fails with [`Error::NotFound`] and the reason `POSITION_LOST`.
     pub fn until(self, field: impl Into<String>) -> Self {
         Self { until: field.into(), ..self }
@@ -68,13 +77,15 @@ struct TailReader {
     /// The current gRPC call and its node.
     call: Option<(ChosenNode, Streaming<v1::TailResponse>)>,
     heartbeats: Heartbeats,
+    fails_at_gaps: bool,
 }
 
 impl Client {
     /// Follows a stream: returns the entries after this id as they are appended, and waits for
     /// more. `EntryId::new(0, 0)` begins with the stream's first entry, `None` with the next one
     /// that is appended. If a node fails, the read continues at another one without a gap. If entries
-    /// after its position were trimmed, or the stream is deleted or restored, it logs a warning through `tracing`.
+    /// after its position were trimmed, or the stream is deleted or restored, a read that began after an id fails, as
+    /// [`Follow::after`] says. Any other logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn tail(
@@ -83,7 +94,7 @@ impl Client {
         after: Option<EntryId>,
     ) -> BoxStream<'static, Result<Entry, Error>> {
         let stream = stream.into();
-        entry_page::entries(stream.clone(), self.tail_pages(stream, after, ""))
+        entry_page::entries(stream.clone(), self.follow(Follow { after, ..Follow::of(stream) }))
     }
 
     /// As [`Client::tail`], with the pages and the filter of [`Client::range_pages`].
@@ -93,13 +104,14 @@ impl Client {
         after: Option<EntryId>,
         filter: impl Into<String>,
     ) -> BoxStream<'static, Result<EntryPage, Error>> {
-        self.follow(Follow { after, ..Follow::of(stream).containing(filter) })
+        self.follow(Follow { after, ..Follow::of(stream).containing(filter).allow_gaps() })
     }
 
-    /// As [`Client::tail_pages`], with further options.
+    /// As [`Client::tail`], in pages and with further options.
     pub fn follow(&self, follow: Follow) -> BoxStream<'static, Result<EntryPage, Error>> {
         let reader = TailReader {
             client: self.clone(),
+            fails_at_gaps: !follow.allows_gaps && follow.after > Some(EntryId::MIN),
             follow,
             call: None,
             heartbeats: Heartbeats::default(),
@@ -130,24 +142,25 @@ impl TailReader {
         }
         let follow = &mut self.follow;
         let has_end = !follow.until.is_empty();
-        let response =
-            v1::RangeResponse { entries, trimmed_id, examined, knows_options, end: None };
+        let response = v1::RangeResponse {
+            entries,
+            trimmed_id,
+            examined,
+            knows_options,
+            position_lost,
+            end: None,
+        };
         let page =
             EntryPage::new(response, &follow.selection, has_end || follow.reports_caught_up)?;
-        let position_lost = position_lost.map(|it| EntryId::from(it.last_id.unwrap_or_default()));
-        if has_end && position_lost.is_some() {
-            let detail =
-                Detail::new("the followed stream was deleted, has expired or was restored");
-            return Err(Error::NotFound(Detail { reason: "POSITION_LOST".to_owned(), ..detail }));
+        if self.fails_at_gaps {
+            page.check_trimmed()?;
+        }
+        if has_end || self.fails_at_gaps {
+            page.check_position()?;
         }
         follow.after = after.map(EntryId::from).or(follow.after);
         follow.reports_caught_up &= !caught_up;
-        Ok(Some(EntryPage {
-            position: follow.after,
-            position_lost,
-            is_caught_up: caught_up,
-            ..page
-        }))
+        Ok(Some(EntryPage { position: follow.after, is_caught_up: caught_up, ..page }))
     }
 
     async fn next_response(&mut self) -> Result<v1::TailResponse, Error> {
@@ -170,7 +183,7 @@ impl TailReader {
     /// Starts a call at the current node, or at another one if that fails. A node that can read
     /// sends its first response at once.
     async fn start(&mut self) -> Result<v1::TailResponse, Error> {
-        let Follow { stream, after, selection, until, reports_caught_up } = self.follow.clone();
+        let Follow { stream, after, selection, until, reports_caught_up, .. } = self.follow.clone();
         let message = v1::TailRequest {
             stream_bytes: stream,
             filter: selection.containing,

@@ -26,6 +26,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 use encoding_rs::Encoding;
 
+pub(crate) use append::Quoting;
 pub(crate) use bench::{Bench, Protocol};
 pub(crate) use connection::{Cluster, Common, Login, Tls};
 use error::ValueError;
@@ -242,7 +243,10 @@ pub(crate) struct Status {
 /// With --in or --at an entry waits beside its stream until it is due: see `weir stream scheduled`.
 /// With --atomic the whole input is appended in one step, or nothing is.
 ///
-/// The first invalid line ends the input, and the error names it. Exit code 3: no node answered, a
+/// A file is checked before the first append, so an invalid line changes nothing. In a pipe, the first invalid line ends the
+/// input. The error names the line, and says how to go on without duplicates. So does Ctrl-C.
+///
+/// Exit code 3: no node answered, a
 /// limit was reached, or some entries may or may not have been appended. The error names their
 /// lines.
 #[derive(Args, Clone, Debug)]
@@ -261,6 +265,22 @@ pub(crate) struct Append {
     /// The separator of the columns, a character or `tab` [default: detected from the header].
     #[arg(long, value_name = "CHARACTER", requires = "csv", value_parser = separator)]
     pub(crate) separator: Option<u8>,
+    /// The line of the table's header. The lines above it, such as a title, are skipped.
+    #[arg(long, value_name = "LINE", requires = "csv", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) header_line: Option<u64>,
+    /// What a double quote at the start of a value means [default: csv, but a quoted value with both a tab and a line end
+    /// is refused in tab-separated text].
+    #[arg(long, value_name = "MEANING", requires = "csv")]
+    pub(crate) quotes: Option<Quoting>,
+    /// Skip the first entries of the input, to go on after a load that has stopped.
+    #[arg(
+        long,
+        value_name = "ENTRIES",
+        default_value_t = 0,
+        hide_default_value = true,
+        conflicts_with = "fields"
+    )]
+    pub(crate) skip: u64,
     /// The encoding of input that is not Unicode, for example windows-1252.
     #[arg(long, value_name = "NAME", conflicts_with = "fields", value_parser = encoding)]
     pub(crate) encoding: Option<&'static Encoding>,
@@ -274,7 +294,7 @@ pub(crate) struct Append {
     /// Print the id of every entry, in the order of the input.
     #[arg(long)]
     pub(crate) ids: bool,
-    /// Keep about this many of the newest entries and remove older ones.
+    /// Keep about this many of the newest entries and remove older ones, also unfinished jobs. `weir stream set` spares those.
     #[arg(long, value_name = "ENTRIES")]
     pub(crate) keep_newest: Option<u64>,
     #[command(flatten)]
@@ -331,9 +351,12 @@ pub(crate) struct Read {
     /// Then wait for new entries, and print them as they are appended.
     #[arg(long, short, conflicts_with_all = ["to", "reverse"])]
     pub(crate) follow: bool,
-    /// With --follow: end after the first entry with the field NAME, or with exactly NAME=VALUE.
+    /// With --follow: end after the first entry with exactly NAME=VALUE, or whose NAME is not false or 0.
     #[arg(long, value_name = "FIELD", requires = "follow", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) until: Option<String>,
+    /// Go on if entries after the id in --from were trimmed, or the stream was deleted. By default that is an error.
+    #[arg(long)]
+    pub(crate) allow_gaps: bool,
     /// Print lines of JSON. UTF-8 text becomes a string, other bytes become {"base64": "..."}.
     #[arg(long)]
     pub(crate) json: bool,

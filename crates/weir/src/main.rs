@@ -29,17 +29,17 @@ fn main() -> ExitCode {
     names::use_files_and_dns_only();
     let matches = cli::help::grouped().try_get_matches();
     match matches.and_then(|mut matches| cli::Cli::from_arg_matches_mut(&mut matches)) {
-        Ok(cli) => run(cli),
+        Ok(cli) => exit_code(commands::run(cli.command)),
         Err(error) => {
             // clap reports help and version as errors, too. They go to stdout and end with 0.
-            drop(error.print());
-            ExitCode::from(u8::from(error.use_stderr()))
+            out::note_written(error.print());
+            if error.use_stderr() { ExitCode::FAILURE } else { exit_code(Ok(())) }
         }
     }
 }
 
-fn run(cli: cli::Cli) -> ExitCode {
-    match commands::run(cli.command) {
+fn exit_code(result: Result<(), command_error::CommandError>) -> ExitCode {
+    match result.and_then(|()| out::check_written()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             out::error(&error.to_string());

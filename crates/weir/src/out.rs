@@ -1,18 +1,57 @@
-//! Output of the commands: results to stdout, everything else to stderr. A closed pipe is no error.
+//! Output of the commands: results to stdout, everything else to stderr. A closed pipe is no error. Any other failure to
+//! write a result makes the command fail at its end.
 
-use std::io::Write;
+use std::fmt::Display;
+use std::io::{self, Write};
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 
+use crate::command_error::CommandError;
+
+/// Why a result could first not be written.
+static WRITE_ERROR: OnceLock<String> = OnceLock::new();
+
 /// Prints a line of the result to stdout.
-pub(crate) fn print(line: impl std::fmt::Display) {
-    let mut stdout = std::io::stdout().lock();
-    drop(writeln!(stdout, "{line}").and_then(|()| stdout.flush()));
+pub(crate) fn print(line: impl Display) {
+    note_written(try_print(line));
 }
 
-/// Prints a line about the progress to stderr.
-pub(crate) fn note(line: impl std::fmt::Display) {
-    drop(writeln!(std::io::stderr().lock(), "{line}"));
+/// Prints a line that must arrive before the command goes on.
+pub(crate) fn try_print(line: impl Display) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    writeln!(stdout, "{line}").and_then(|()| stdout.flush())
+}
+
+/// Takes the result of a write to stdout, for [`check_written`].
+pub(crate) fn note_written(result: io::Result<()>) {
+    if let Some(error) = result.err().filter(|it| it.kind() != io::ErrorKind::BrokenPipe) {
+        WRITE_ERROR.get_or_init(|| error.to_string());
+    }
+}
+
+/// Fails if a part of the result was lost.
+pub(crate) fn check_written() -> Result<(), CommandError> {
+    let failed = |error| {
+        CommandError::machine(format!(
+            "the command has run, but its output cannot be written: {error}"
+        ))
+    };
+    WRITE_ERROR.get().map_or(Ok(()), |error| Err(failed(error)))
+}
+
+/// Prints a line about the progress, or a question, to stderr.
+pub(crate) fn note(line: impl Display) {
+    drop(writeln!(io::stderr().lock(), "{}", without_controls(&line.to_string())));
+}
+
+/// Escapes the characters by which a name could make a terminal hide or change a message.
+fn without_controls(text: &str) -> String {
+    let shown = |one: char| match one {
+        _ if one.is_control() && one != '\n' => one.escape_debug().to_string(),
+        _ => one.to_string(),
+    };
+    text.chars().map(shown).collect()
 }
 
 /// Prints a note if this is not a release build, so that nobody takes its speed for Weir's.
@@ -26,7 +65,7 @@ pub(crate) fn note_slow_build() {
 
 /// Prints an error to stderr.
 pub(crate) fn error(line: &str) {
-    drop(writeln!(std::io::stderr().lock(), "weir: {line}"));
+    note(format_args!("weir: {line}"));
 }
 
 /// Formats a table whose columns are as wide as their widest cell. Numbers are aligned to the

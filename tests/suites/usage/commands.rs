@@ -63,6 +63,26 @@ fn what_is_appended_from_a_pipe_is_read_into_a_pipe() {
 }
 
 #[test]
+fn a_password_that_cannot_be_written_adds_no_user() {
+    let cluster = one_node();
+    let mut add = weir_command().unwrap();
+    add.args(["user", "add", "ann", "--write", "orders"]).env("WEIR_NODE", cluster.nodes[0].grpc());
+    let output =
+        add.stdout(File::options().write(true).open("/dev/full").unwrap()).output().unwrap();
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    assert!(!cluster.client(0).text("ACL USERS").contains("ann"));
+}
+
+#[test]
+fn errors_print_no_control_character_of_a_name() {
+    let cluster = one_node();
+    printed(&cluster, &["group", "create", "-s", "a\u{1b}[2Kb\r", "-g", "\u{1b}[2Kb\r"], "");
+    let (_, error) =
+        refused(&cluster, &["group", "rm", "-s", "a\u{1b}[2Kb\r", "-g", "\u{1b}[2Kb\r"], b"");
+    assert!(error.contains("2Kb") && !error.contains(['\u{1b}', '\r']), "{error:?}");
+}
+
+#[test]
 fn weir_read_follows_a_stream() {
     let cluster = one_node();
     printed(&cluster, &["append", "-s", "commands:followed"], "one");

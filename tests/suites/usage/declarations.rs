@@ -1,31 +1,47 @@
-//! What `declare` does about other groups and about the user's permissions.
+//! What `declare` does about the stream's retention and about the user's permissions.
 
 use tests::grpc::{block_on, client};
 use weir_client::{Client, Declaration, Error};
 
-use crate::groups::{HOUR, patient, with_group};
+use crate::group_commands::json_of;
+use crate::groups::HOUR;
 use crate::one_node;
 
 #[test]
-fn no_group_loses_entries_because_another_removes_its_finished_ones() {
-    with_group("kept", 0, patient(), async |client, unprotected| {
-        let tidy = client.group("kept", "tidy");
-        let keep = Declaration::default().keep_finished(HOUR);
-        let refused = tidy.declare(keep.clone()).await;
-        assert!(matches!(&refused, Err(Error::Refused(it)) if it.message.contains("\"g\" lacks")));
-        assert!(matches!(tidy.status().await, Err(Error::NotFound(_))));
-
-        drop(unprotected.declare(Declaration::default().protect(true)).await.unwrap());
-        assert_eq!(tidy.declare(keep.clone()).await.unwrap().warnings, [""; 0]);
-        let later = client.group("kept", "later");
-        drop(later.declare(Declaration::default()).await.unwrap());
-        assert!(later.status().await.unwrap().policy.unwrap().protect);
-
-        // A worker still starts if it has nothing to change.
-        unprotected.set_policy(Some(patient())).await.unwrap();
-        assert_eq!(tidy.declare(keep).await.unwrap().warnings.len(), 1);
-        let warnings = unprotected.declare(Declaration::default()).await.unwrap().warnings;
-        assert!(warnings.iter().any(|it| it.contains("lacks `protect`")), "{warnings:?}");
+fn a_declaration_never_lowers_an_age_and_names_what_it_changes() {
+    let cluster = one_node();
+    cluster
+        .client(0)
+        .ask_all(
+            [
+                "XGROUP CREATE own plain 0 MKSTREAM",
+                "XCFGSET own KEEP-MS 7200000",
+                "XDEFAULTS SET by: KEEP-MS 7200000",
+            ]
+            .map(String::from),
+        )
+        .unwrap();
+    let own_age = |stream: &str| {
+        json_of(&cluster, &format!("stream ls {stream}"))["retention"]["age_ms"].as_u64()
+    };
+    block_on(async {
+        let client = client(&cluster, 0);
+        let declare = async |stream: &'static str, declaration| {
+            client.group(stream, "g").declare(declaration).await.unwrap().warnings.join("\n")
+        };
+        for stream in ["own", "by:prefix"] {
+            let warnings = declare(stream, Declaration::default().keep_finished(HOUR)).await;
+            assert!(warnings.contains("weir stream set"), "{warnings}");
+            assert_eq!(own_age(stream), Some(7_200_000));
+        }
+        let warnings =
+            declare("own", Declaration::default().keep_finished(3 * HOUR).pending_max(5)).await;
+        assert!(
+            warnings.contains("from 2h to 3h") && warnings.contains("changed `pending_max`"),
+            "{warnings}"
+        );
+        assert_eq!(declare("none", Declaration::default().keep_finished(HOUR)).await, "");
+        assert_eq!(own_age("none"), Some(3_600_000));
     });
 }
 

@@ -55,7 +55,7 @@ fn entries_of_a_group_are_inspected_requeued_and_redriven() {
     run("policy --create --max-deliver 3 --backoff 0,1s");
     let expected = json!({
         "ack_wait_ms": 3_600_000, "backoff_ms": [0, 1000], "deliveries_max": 3,
-        "dead_letter_stream": "{chores}:dead", "protect": true,
+        "dead_letter_stream": "{chores}:dead", "protect": true, "no_protect": false,
         "order_by": null, "pending_max": null, "jitter_percent": 0,
         "fair_by": null, "per_key": null, "rate_deliveries": null, "rate_window_ms": null, "backlog_max": null,
         "priority_by": null, "keep_outcomes_ms": null,
@@ -69,14 +69,67 @@ fn entries_of_a_group_are_inspected_requeued_and_redriven() {
     for (which, count) in [("--idle 1h", 0), ("--consumer bob", 2), ("1-0 9-0", 1), ("--all", 3)] {
         assert_eq!(run(&format!("requeue {which}"))["requeued"], count, "{which}");
     }
+    let (_, error) = refused(&cluster, &words("group requeue 9-0 -s chores -g g"), b"");
+    assert!(error.contains("is pending"), "{error}");
     client.ask("XNACK chores g FATAL IDS 3 1 2 3");
     client.ask("XDEL chores 3");
     assert_eq!(json_of(&cluster, "group ls -s chores")["dead_letters_count"], 3);
     let first = json_of(&cluster, "read -s {chores}:dead -n 1");
     assert_eq!(run(&format!("redrive {}", first["id"].as_str().unwrap()))["redriven"], 1);
-    assert_eq!(run("redrive --all"), json!({"redriven": 1, "kept": 1}));
+    assert_eq!(run("redrive 2-0")["redriven"], 1, "by the id of the job");
+    for (which, cause) in
+        [("2-0", "no dead letter"), ("3-0", "--add-missing"), ("--all", "--add-missing")]
+    {
+        let (code, error) =
+            refused(&cluster, &words(&format!("group redrive {which} -s chores -g g")), b"");
+        assert!(code == 1 && error.contains(cause), "{error}");
+    }
     assert_eq!(run("redrive --all --add-missing"), json!({"redriven": 1, "kept": 0}));
     assert_eq!(run("policy --remove"), Value::Null);
+}
+
+#[test]
+fn a_trim_of_unfinished_jobs_counts_them_and_needs_consent() {
+    let cluster = one_node();
+    let mut client = cluster.client(0);
+    client.ask_all((1..=6).map(|id| format!("XADD busy {id} f v"))).unwrap();
+    client
+        .ask_all(
+            [
+                "XGROUP CREATE busy g 0",
+                "XREADGROUP GROUP g ann COUNT 3 STREAMS busy >",
+                "XACK busy g 1 3",
+            ]
+            .map(String::from),
+        )
+        .unwrap();
+    assert_eq!(json_of(&cluster, "stream trim -s busy --keep-newest 5")["removed"], 1);
+    let (_, error) = refused(&cluster, &words("stream trim -s busy --keep-newest 1"), b"");
+    assert!(error.contains("3 of the group g") && error.contains("--yes"), "{error}");
+    assert_eq!(json_of(&cluster, "stream trim -s busy --keep-newest 1 --yes")["removed"], 4);
+}
+
+#[test]
+fn a_requeue_frees_the_key_of_a_cancelled_job() {
+    let cluster = one_node();
+    let mut client = cluster.client(0);
+    let read = "XREADGROUP GROUP g ann STREAMS keyed >";
+    client
+        .ask_all(
+            [
+                "XADD keyed 1 k a",
+                "XADD keyed 2 k a",
+                "XGROUP CREATE keyed g 0",
+                "XGROUP SETPOLICY keyed g ORDERBY k",
+                read,
+                "XGROUP CANCEL keyed g 1-0",
+            ]
+            .map(String::from),
+        )
+        .unwrap();
+    assert!(!client.text(read).contains("2-0"));
+    json_of(&cluster, "group requeue --all -s keyed -g g");
+    assert!(client.text(read).contains("2-0"));
 }
 
 #[test]

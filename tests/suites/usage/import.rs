@@ -132,6 +132,11 @@ fn an_interrupted_import_continues_and_verifies_that_both_sides_are_equal() {
     repeated.assert_equal(&format!("2 streams, 1150 entries, 3 groups, 56 pending {gone}"));
     assert_eq!(repeated.stderr.lines().count(), 2, "only counts without a terminal: {repeated:?}");
 
+    // A job that a worker has finished at the target doesn't become pending again.
+    cluster.client(0).ask("XACK imported workers 63-1");
+    import(&source, &cluster, &[]).assert_says(1, "has finished the job 63-1");
+    assert_eq!(cluster.client(0).text("XACK imported workers 63-1"), ":0");
+
     // What the source has dropped is deleted only on request.
     let dropping = [
         "XTRIM imported MINID 200",
@@ -144,6 +149,20 @@ fn an_interrupted_import_continues_and_verifies_that_both_sides_are_equal() {
     assert_eq!(cluster.client(0).text("XLEN imported"), ":1150");
     let pruned = import(&source, &cluster, &["--prune"]);
     pruned.assert_equal("2 streams, 999 entries, 3 groups, 0 pending");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn an_import_that_was_interrupted_before_the_pending_entries_continues() {
+    let cluster = one_node();
+    let (source, mut redis) = redis();
+    fill(&mut redis);
+    let is_pending_of_workers =
+        |request: &str| request.contains("XPENDING") && request.contains("workers");
+    import_relayed(&source, &cluster, move |request| !is_pending_of_workers(request))
+        .assert_says(3, "run the command again");
+    assert!(cluster.client(0).text("XINFO GROUPS imported").contains("workers"));
+    assert_eq!(import(&source, &cluster, &[]).code, 0);
 }
 
 #[test]
@@ -424,8 +443,8 @@ fn the_script_keeps_its_options_its_output_and_its_exit_codes() {
     script(format!("{from} --unknown")).assert_says(2, "--unknown");
     script(format!("--to {to}")).assert_says(2, "HOST:PORT");
     assert_eq!(script("--help".to_owned()).code, 0);
-    drop(source);
-    script(format!("{from} --to {to}")).assert_says(1, "no source at");
+    // Another test could take the port of a source that has stopped.
+    script(format!("127.0.0.1:1 --to {to}")).assert_says(1, "no source at");
 }
 
 #[test]

@@ -38,10 +38,18 @@ fn the_command_line_searches_replays_and_warns_of_slips() {
     );
 
     run("stream trim -s log --keep-newest 1");
+    let (_, error) = refused(&cluster, &words("read -s log --from 2-0"), b"");
+    assert!(error.contains("--allow-gaps"), "{error}");
+    for options in ["", " --follow"] {
+        let (_, error) =
+            refused(&cluster, &words(&format!("read -s deleted --from 5-0{options}")), b"");
+        assert!(error.contains("--allow-gaps"), "{error}");
+    }
     for (line, warning) in [
         ("-s lgo", "lgo does not exist"),
         ("-s log --from 1600000000", "write 1600000000000"),
         ("-s log --from 1d", "were trimmed"),
+        ("-s log --from 2-0 --allow-gaps", "were trimmed"),
     ] {
         let (_, said) = outputs(&cluster, &format!("read {line}"));
         assert!(said.contains(warning), "{said}");
@@ -89,17 +97,39 @@ fn a_seek_to_the_end_skips_blocked_entries_and_its_way_back_restores_them() {
 }
 
 #[test]
-fn a_title_above_a_single_column_gets_a_warning() {
+fn a_load_that_fails_can_be_repeated_without_duplicates() {
     let cluster = one_node();
-    let file = cluster.dir().join("titled.csv");
-    std::fs::write(&file, "Customers\r\n\r\nemail\r\nann@example.com\r\n").unwrap();
+    let table = [b"name\n".as_slice(), &b"Ann\n".repeat(500), b"J\xfcrgen\n"].concat();
+    let file = cluster.dir().join("names.csv");
+    std::fs::write(&file, &table).unwrap();
     let mut append = tests::cluster::weir_command().unwrap();
-    append.args(words("append -s titled --csv --node")).arg(cluster.nodes[0].grpc());
+    append.args(words("append -s names --csv --node")).arg(cluster.nodes[0].grpc());
     let output = append.stdin(std::fs::File::open(file).unwrap()).output().unwrap();
     assert!(
-        String::from_utf8_lossy(&output.stderr).contains(r#""Customers" in line 1"#),
+        !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("502"),
         "{output:?}"
     );
+    assert_eq!(cluster.client(0).text("XLEN names"), ":0");
+
+    // A pipe can't be checked first.
+    let (_, error) = refused(&cluster, &words("append -s names --csv"), &table);
+    assert!(error.contains("--skip 500"), "{error}");
+    let as_utf8 = String::from_iter(table.iter().map(|byte| char::from(*byte)));
+    printed(&cluster, &words("append -s names --csv --skip 500"), &as_utf8);
+    assert_eq!(cluster.client(0).text("XLEN names"), ":501");
+}
+
+#[test]
+fn a_flag_that_is_false_ends_no_read() {
+    let cluster = one_node();
+    let values = ["false", "0", "No", "null", "true", "yes"];
+    cluster.client(0).ask_all(values.map(|value| format!("XADD flagged * done {value}"))).unwrap();
+    let read = printed(
+        &cluster,
+        &words("read -s flagged --follow --from 0 --until done --field done"),
+        "",
+    );
+    assert_eq!(Vec::from_iter(read.lines()), values[..5]);
 }
 
 #[test]
@@ -157,6 +187,9 @@ fn in_rust_a_bad_entry_of_a_batch_is_its_only_dead_letter_and_a_gap_can_be_an_er
         let mut pages = client.range_pages(Range::of("jobs").start(EntryId::new(6, 0)), "");
         let page = pages.try_next().await.unwrap().unwrap();
         assert!(matches!(page.without_gap(), Err(Error::NotFound(it)) if it.reason == "TRIMMED"));
+
+        let resumed = client.tail("jobs", Some(EntryId::new(2, 0))).try_next().await;
+        assert!(matches!(resumed, Err(Error::NotFound(it)) if it.reason == "TRIMMED"));
 
         cluster.client(0).ask("XADD jobs 7 f v");
         let store_incomplete = |entries: Vec<Entry>| {

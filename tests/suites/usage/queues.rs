@@ -16,9 +16,11 @@ fn a_scheduled_entry_is_kept_replaced_cancelled_or_appended() {
     with_group("reminders", 0, patient(), async |client, group| {
         let entry = |when, text: &'static str| Schedule::to("reminders", when).field("text", text);
         let made = client.schedule(entry(When::In(2 * HOUR), "last")).await.unwrap();
-        for text in ["first", "dropped"] {
-            client.schedule(entry(When::In(HOUR), text).name("named")).await.unwrap();
+        for delay in [HOUR, 3 * HOUR] {
+            client.schedule(entry(When::In(delay), "first").name("named")).await.unwrap();
         }
+        let other = client.schedule(entry(When::In(HOUR), "other").name("named")).await;
+        assert!(matches!(other, Err(Error::Refused(it)) if it.reason == "SCHEDULED_DIFFERS"));
         let listed: Vec<ScheduledEntry> =
             client.scheduled("reminders").try_collect().await.unwrap();
         let listed: Vec<_> =

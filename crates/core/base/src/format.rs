@@ -178,6 +178,14 @@ pub enum Feature {
     RulesV17,
     /// Groups keep the outcomes of jobs, cancel jobs, and deliver by priority.
     Jobs,
+    /// A log entry switches a shard to the rules of format 18.
+    RulesV18,
+    /// Retention keeps the unfinished jobs of every group, except of one whose policy has NOPROTECT.
+    NoProtect,
+    /// An append with a request id can carry a hash of its fields, which a repeat must match.
+    ComparedRequests,
+    /// One command frees the keys that the cancelled jobs of a group still keep.
+    FreedKeys,
 }
 
 impl Feature {
@@ -265,6 +273,9 @@ impl Feature {
             | Self::TroubleFigures
             | Self::RulesV17
             | Self::Jobs => const { Format::supported(17) },
+            Self::RulesV18 | Self::NoProtect | Self::ComparedRequests | Self::FreedKeys => {
+                const { Format::supported(18) }
+            }
         }
     }
 }
@@ -274,7 +285,7 @@ impl Format {
     pub const FIRST: Self = Self(1);
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(17);
+    pub const NEWEST: Self = Self(18);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

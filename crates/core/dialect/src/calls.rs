@@ -47,6 +47,10 @@ impl Dialect for RedisDialect {
             .filter(|path| callable::is_in(edition, path))
     }
 
+    fn removes(&self, path: &str) -> bool {
+        callable::removes(path)
+    }
+
     fn value_of(&self, reply: &Reply<Entry>) -> Value {
         written(|out| drop(reply::write(out, reply, ReplyForm::NullString)))
     }

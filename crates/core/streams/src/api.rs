@@ -7,6 +7,7 @@ pub(crate) mod budgets;
 pub mod clock;
 pub mod collection;
 pub mod command;
+pub(crate) mod content;
 pub mod controls;
 pub mod decimal;
 pub mod defaults;

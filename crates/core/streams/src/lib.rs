@@ -37,6 +37,7 @@ mod shard;
 pub use api::activity::Activity;
 pub use api::budgets::Budgets;
 pub use api::command::properties::{Reach, Role, Routing};
+pub use api::content::ContentHash;
 pub use api::dialect::{Call, Dialect};
 pub use api::key::KeyType;
 pub use api::reply_memory::ReplyMemory;

@@ -13,6 +13,7 @@ mod exactly_once;
 pub(crate) mod fetch_forecast;
 mod finder;
 mod growth;
+mod held_retention;
 mod long_commands;
 mod obstacles;
 mod outage;

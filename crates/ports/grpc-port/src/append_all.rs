@@ -18,12 +18,13 @@ impl StreamsService {
         deadline: Option<Deadline>,
     ) -> Result<v1::AppendAllResponse, CallFailure> {
         let producer = convert::producer(request.producer, request.request_id, AddId::Auto)?;
-        let add = AddAll {
-            key: convert::key_with_bytes_twin(request.stream, request.stream_bytes)?,
-            last_id: request.last_id.map(convert::entry_id),
-            producer: convert::numbered(producer, request.answered, self.backend.shards.format())?,
-            entries: entries(request.entries, self.entry_bytes_max)?,
-        };
+        let format = self.backend.shards.format();
+        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+        let producer = convert::numbered(producer, request.answered, format)?;
+        let entries = entries(request.entries, self.entry_bytes_max)?;
+        let producer = convert::compared(producer, request.first_wins, &entries, format);
+        let add =
+            AddAll { key, last_id: request.last_id.map(convert::entry_id), producer, entries };
         Ok(v1::AppendAllResponse { ids: self.ids_of(Command::AddAll(add), deadline).await? })
     }
 
@@ -35,11 +36,19 @@ impl StreamsService {
         let producer = convert::producer(request.producer, request.request_id, AddId::Auto)?;
         let mut appends = Vec::new();
         for append in request.appends {
+            let key = convert::key_with_bytes_twin(append.stream, append.stream_bytes)?;
+            let entries = entries(append.entries, self.entry_bytes_max)?;
+            let producer = convert::compared(
+                producer.clone(),
+                request.first_wins,
+                &entries,
+                self.backend.shards.format(),
+            );
             appends.push(AddAll {
-                key: convert::key_with_bytes_twin(append.stream, append.stream_bytes)?,
+                key,
                 last_id: append.last_id.map(convert::entry_id),
-                producer: producer.clone(),
-                entries: entries(append.entries, self.entry_bytes_max)?,
+                producer,
+                entries,
             });
         }
         let all_entries = Vec::from_iter(appends.iter().flat_map(|it| it.entries.clone()));

@@ -47,6 +47,8 @@ enum Source {
         allows_empty_pages: bool,
         /// With `end_at_last`: the greatest id to read.
         end: Option<v1::EntryId>,
+        /// Until the call has found an entry: the id that the stream must have reached, if the call resumes.
+        position: Option<EntryId>,
     },
     Tail {
         follower: Follower,
@@ -100,7 +102,9 @@ impl Reading {
         let search = Search::new(cursor, selection, limit);
         let allows_empty_pages = request.allow_empty_pages || search.has_filter();
         let knows_options = request.end_at_last || !request.having.is_empty();
-        let source = Source::Range { search, allows_empty_pages, end };
+        let position = request.after.map(convert::entry_id).or(start.map(entry_before));
+        let position = position.filter(|_| request.report_position_lost);
+        let source = Source::Range { search, allows_empty_pages, end, position };
         Ok(Self::new(source, knows_options, request.message_bytes_max))
     }
 
@@ -205,7 +209,16 @@ impl Reading {
             self.room.release();
             let empty = self.empty_response();
             let found = match &mut self.source {
-                Source::Range { search, .. } => search.read(backend).await?,
+                Source::Range { search, position, .. } => {
+                    let found = search.read(backend).await?;
+                    if let Some(position) = position.take().filter(|_| found.is_none())
+                        && let last_id = search.cursor.last_id(backend).await?
+                        && last_id < position
+                    {
+                        return Ok(Some(lost_at(last_id, empty)));
+                    }
+                    found
+                }
                 Source::Tail { follower, reports_caught_up } => match follower.next(backend).await?
                 {
                     News::Entries(page) => Some(page),
@@ -213,11 +226,7 @@ impl Reading {
                         return Ok(Some(v1::TailResponse { caught_up: true, ..empty }));
                     }
                     News::CaughtUp => continue,
-                    News::PositionLost { last_id } => {
-                        let position_lost =
-                            Some(v1::PositionLost { last_id: Some(convert::id_message(last_id)) });
-                        return Ok(Some(v1::TailResponse { position_lost, ..empty }));
-                    }
+                    News::PositionLost { last_id } => return Ok(Some(lost_at(last_id, empty))),
                     News::End => {
                         let ended = v1::TailResponse { ended: true, ..empty };
                         return Ok(follower.has_ended().then_some(ended));
@@ -238,6 +247,19 @@ impl Reading {
         self.page = found.entries.into_iter().filter_map(convert::entry_message).collect();
         self.room = found.room;
     }
+}
+
+/// The lowest id that a reader may have read last if it goes on at `start`.
+fn entry_before(start: EntryId) -> EntryId {
+    match start.seq.checked_sub(1) {
+        Some(seq) => EntryId::new(start.ms, seq),
+        None => EntryId::new(start.ms.saturating_sub(1), 0),
+    }
+}
+
+fn lost_at(last_id: EntryId, empty: v1::TailResponse) -> v1::TailResponse {
+    let position_lost = Some(v1::PositionLost { last_id: Some(convert::id_message(last_id)) });
+    v1::TailResponse { position_lost, ..empty }
 }
 
 /// The encoded size of an entry within a response: a tag, the length and the entry itself.
@@ -266,8 +288,10 @@ pub(super) fn range_responses(
 ) -> impl Stream<Item = Result<v1::RangeResponse, Status>> {
     let end = reading.end();
     responses(service, reading).map_ok(move |response| {
-        let v1::TailResponse { entries, trimmed_id, examined, knows_options, .. } = response;
-        v1::RangeResponse { entries, trimmed_id, examined, end, knows_options }
+        let v1::TailResponse {
+            entries, trimmed_id, examined, knows_options, position_lost, ..
+        } = response;
+        v1::RangeResponse { entries, trimmed_id, examined, end, knows_options, position_lost }
     })
 }
 

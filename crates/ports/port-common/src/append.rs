@@ -1,6 +1,6 @@
 //! Appending entries that come as JSON.
 
-use base::{EntryId, Feature};
+use base::{EntryId, Feature, Format};
 use bytes::Bytes;
 use futures::future::join_all;
 use serde::de::IgnoredAny;
@@ -78,11 +78,31 @@ pub struct RequestName {
     pub name: Bytes,
     /// The name that an earlier version of Weir gave this producer; see [`Producer::former_name`].
     pub former_name: Option<Bytes>,
+    /// Whether a repeat succeeds although its fields differ.
+    pub first_wins: bool,
 }
 
 impl RequestName {
-    fn with_id(&self, id: Bytes) -> Producer {
-        Producer { former_name: self.former_name.clone(), ..Producer::new(self.name.clone(), id) }
+    fn with_id(&self, id: Bytes, entries: &[Texts], format: Format) -> Producer {
+        let producer = Producer {
+            former_name: self.former_name.clone(),
+            ..Producer::new(self.name.clone(), id)
+        };
+        if self.first_wins { producer } else { producer.comparing(entries, format) }
+    }
+
+    /// The producer of an atomic append. From format 18 on it has the request id of a single entry, so that a request
+    /// with another number of entries is noticed.
+    fn of_list(&self, entries: &[Texts], format: Format) -> Producer {
+        let own_id = Bytes::from_static(b"all");
+        if format.has(Feature::ComparedRequests) {
+            Producer {
+                former_id: Some(own_id[..].into()),
+                ..self.with_id(Bytes::from_static(b"0"), entries, format)
+            }
+        } else {
+            self.with_id(own_id, entries, format)
+        }
     }
 }
 
@@ -104,7 +124,7 @@ pub async fn run(
     if !is_atomic {
         return join_all(propose_each(backend, key, entries, producer.as_ref(), last_id)).await;
     }
-    let producer = producer.map(|it| it.with_id(Bytes::from_static(b"all")));
+    let producer = producer.map(|it| it.of_list(&entries, backend.shards.format()));
     let add = AddAll { key: key.clone(), last_id, producer, entries };
     match backend.write(Command::AddAll(add), None).await {
         Ok(Reply::Ids(ids)) => ids.into_iter().map(Ok).collect(),
@@ -123,7 +143,13 @@ fn propose_each(
     last_id: Option<EntryId>,
 ) -> Vec<impl Future<Output = Result<EntryId, CallFailure>> + use<>> {
     let propose = |(at, fields): (usize, Texts)| {
-        let producer = producer.map(|it| it.with_id(at.to_string().into()));
+        let producer = producer.map(|it| {
+            it.with_id(
+                at.to_string().into(),
+                std::slice::from_ref(&fields),
+                backend.shards.format(),
+            )
+        });
         let command =
             Command::Add(Add { key: key.clone(), fields, last_id, producer, ..Add::default() });
         let answer = backend.write(command, None);

@@ -17,7 +17,7 @@ use base::{NodeId, ShardId};
 use shard_api::lineage::Successor;
 use shard_api::{AdminError, NodeStatus, ProposeError};
 use streams::collection::CollectionRefusal;
-use streams::error::{Refusal, StringRefusal, too_many_ids_text};
+use streams::error::{Refusal, StringRefusal, request_id_reused_text, too_many_ids_text};
 use streams::schedule::DueTimeInSeconds;
 
 use super::deadline::Deadline;
@@ -30,6 +30,12 @@ pub const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
 /// The reason of a call that a fenced cluster refuses. Its code is `UNAVAILABLE`, so that clients try
 /// their other addresses, among which the successor may be.
 pub const FENCED: &str = "FENCED";
+
+/// The reason of an append whose request id a stream remembers from other entries.
+pub const REQUEST_ID_REUSED: &str = "REQUEST_ID_REUSED";
+
+/// The reason of a scheduled entry under whose name a different one waits.
+pub const SCHEDULED_DIFFERS: &str = "SCHEDULED_DIFFERS";
 
 /// The kinds of failures, named as in gRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -339,6 +345,22 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
         ),
         Refusal::PriorityBesideOrder => {
             failed("PRIORITY_BESIDE_ORDER", "a policy can't have both `priority_by` and `order_by`")
+        }
+        Refusal::ProtectBesideNoProtect => CallFailure::invalid(
+            "PROTECT_BESIDE_NO_PROTECT",
+            "a policy can't have both `protect` and `no_protect`",
+        ),
+        Refusal::ScheduledDiffers => failed(
+            SCHEDULED_DIFFERS,
+            "a different entry is scheduled under this name; set `replace` to replace it",
+        ),
+        Refusal::RequestIdReused { first_id, entries_count } => {
+            let text = request_id_reused_text(*first_id, *entries_count);
+            let message =
+                format!("{text}. If only the fields of a repeat may vary, set `first_wins`");
+            CallFailure::refused(FailedPrecondition, REQUEST_ID_REUSED, message)
+                .with("first_id", first_id.to_string())
+                .with("entries_count", entries_count.to_string())
         }
         Refusal::TooManyCancelled => failed(
             "TOO_MANY_CANCELLED",

@@ -6,6 +6,7 @@ pub mod declare;
 pub mod fetch;
 pub mod jobs;
 mod legacy;
+mod letters;
 pub mod settle;
 pub mod token_watch;
 pub mod workers;

@@ -77,14 +77,19 @@ pub(crate) fn words(policy: &Policy) -> Vec<String> {
             }
             (PolicyOption::RateWindow, _) => return None,
             (_, Value::Flag) => name.to_owned(),
-            (_, Value::Number(number)) => format!("{name}={number}"),
-            (_, Value::Steps(steps)) => {
-                format!("{name}={}", Vec::from_iter(steps.iter().map(u64::to_string)).join(","))
-            }
-            (_, Value::Name(text)) => format!("{name}={}", String::from_utf8_lossy(&text)),
+            (_, value) => format!("{name}={}", value_text(&value)),
         })
     };
     policy.options().filter_map(word).collect()
+}
+
+pub(crate) fn value_text(value: &Value) -> String {
+    match value {
+        Value::Flag => "true".to_owned(),
+        Value::Number(number) => number.to_string(),
+        Value::Steps(steps) => Vec::from_iter(steps.iter().map(u64::to_string)).join(","),
+        Value::Name(text) => String::from_utf8_lossy(text).into_owned(),
+    }
 }
 
 /// Says in what a group's policy differs from a requested one.

@@ -193,7 +193,7 @@ impl Cursor {
     }
 
     /// The stream's last id; 0-0 if it doesn't exist.
-    pub(crate) async fn last_id(&mut self, backend: &Backend) -> Result<EntryId, CallFailure> {
+    pub async fn last_id(&mut self, backend: &Backend) -> Result<EntryId, CallFailure> {
         let last_id = backend.last_id_with(&self.key, self.barrier).await?;
         self.barrier = Barrier::Passed;
         Ok(last_id)

@@ -22,6 +22,9 @@ pub struct Filter {
     field: Option<FieldFilter>,
 }
 
+/// The values by which programs write that a flag is not set.
+const UNSET_FLAGS: [&str; 5] = ["false", "0", "no", "null", "none"];
+
 /// Matches an entry that has the field `NAME` with any value, or exactly `NAME=VALUE`.
 #[derive(Clone, Debug)]
 pub(crate) struct FieldFilter {
@@ -40,6 +43,16 @@ impl FieldFilter {
         fields.pairs().any(|(name, value)| {
             name == self.name && self.value.as_ref().is_none_or(|it| it == value)
         })
+    }
+
+    /// Whether an entry ends a search. A name without a value asks for a flag that is set, so `done=false` ends none.
+    fn marks_end(&self, fields: &Texts) -> bool {
+        let is_unset =
+            |value: &[u8]| UNSET_FLAGS.iter().any(|it| value.eq_ignore_ascii_case(it.as_bytes()));
+        match self.value {
+            Some(_) => self.matches(fields),
+            None => fields.pairs().any(|(name, value)| name == self.name && !is_unset(value)),
+        }
     }
 }
 
@@ -125,7 +138,7 @@ impl Search {
 
     /// Ends the search if these are the fields of its last entry.
     pub(crate) fn end_if_last(&mut self, fields: Option<&Texts>) {
-        if self.until.as_ref().zip(fields).is_some_and(|(until, fields)| until.matches(fields)) {
+        if self.until.as_ref().zip(fields).is_some_and(|(until, fields)| until.marks_end(fields)) {
             self.matches_left = 0;
         }
     }

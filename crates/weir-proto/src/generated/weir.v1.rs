@@ -3373,7 +3373,8 @@ pub struct Policy {
     /// `dead_letter_stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "5")]
     pub dead_letter_stream_bytes: ::prost::bytes::Bytes,
-    /// Retention keeps the entries that the group has yet to deliver or that are pending.
+    /// States the default of format 18: retention keeps the group's unfinished jobs. False is the same as
+    /// unset. Before format 18, retention keeps them only with this option.
     #[prost(bool, tag = "6")]
     pub protect: bool,
     /// If unset, an update keeps the group's controls; an empty message removes them. A response has
@@ -3388,6 +3389,10 @@ pub struct Policy {
     /// if one is set. Servers before version 0.8.0 ignore this field.
     #[prost(message, optional, tag = "9")]
     pub job_options: ::core::option::Option<JobOptions>,
+    /// Retention and idle time may remove jobs that the group has yet to finish. Needs format 18. If unset,
+    /// an update keeps this option, unless it sets `protect`. A response has it only if it is true.
+    #[prost(bool, optional, tag = "10")]
+    pub no_protect: ::core::option::Option<bool>,
 }
 /// The options of a policy that give jobs priorities and outcomes. They need format 17.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3646,8 +3651,9 @@ pub struct DeclareGroupRequest {
     #[prost(message, optional, tag = "6")]
     pub position: ::core::option::Option<Position>,
     /// Removes finished entries this long after their append: it sets `protect`, and this `age_ms` of the
-    /// stream's retention. Refused with `GROUP_NOT_PROTECTED` while another group of the stream lacks
-    /// `protect`. 0 removes the age.
+    /// stream's retention. 0 removes the age. An age that is in force is never lowered: the response has a
+    /// warning instead. Before format 18, it is refused with `GROUP_NOT_PROTECTED` while another group of the
+    /// stream lacks `protect`.
     #[prost(uint64, optional, tag = "7")]
     pub keep_finished_ms: ::core::option::Option<u64>,
 }
@@ -3657,7 +3663,8 @@ pub struct DeclareGroupResponse {
     /// False if the group existed.
     #[prost(bool, tag = "1")]
     pub created: bool,
-    /// What the caller should log, such as why a new group has no dead-letter stream.
+    /// What the caller should log, such as the options that were changed, or why a new group has no
+    /// dead-letter stream.
     #[prost(string, repeated, tag = "2")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -4149,6 +4156,19 @@ pub struct RequeueRequest {
     /// At most 1000. Ids that are not pending are skipped.
     #[prost(message, repeated, tag = "5")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
+    /// Also frees the keys that cancelled jobs still keep. Ignored before format 18.
+    #[prost(message, optional, tag = "6")]
+    pub cancelled: ::core::option::Option<CancelledRuns>,
+}
+/// Selects jobs that were cancelled while they ran, and whose workers have not reported since.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelledRuns {
+    /// Only those of the consumer with this name.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub consumer: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Only those whose workers have been silent for this long.
+    #[prost(uint64, tag = "2")]
+    pub idle_ms: u64,
 }
 /// The response of `Requeue`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4156,6 +4176,9 @@ pub struct RequeueResponse {
     /// How many entries were requeued.
     #[prost(uint64, tag = "1")]
     pub requeued: u64,
+    /// How many keys of cancelled jobs were freed.
+    #[prost(uint64, tag = "2")]
+    pub freed: u64,
 }
 /// The request of `Redrive`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4172,13 +4195,14 @@ pub struct RedriveRequest {
     /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
-    /// Ids in the dead-letter stream, at most 250. Either these or `all`.
+    /// Ids of dead letters or of their jobs, at most 250. Either these or `all`. If one matches no dead letter
+    /// of the group, the call changes nothing, and fails with NOT_FOUND, reason `DEAD_LETTER_NOT_FOUND`.
     #[prost(message, repeated, tag = "5")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
     /// All dead letters that the group has at the first call.
     #[prost(bool, tag = "6")]
     pub all: bool,
-    /// Append entries anew that no longer exist. All groups of the stream then get them.
+    /// Append entries anew that no longer exist. From format 18 on, the stream's other groups skip them.
     #[prost(bool, tag = "7")]
     pub add_missing: bool,
     /// With `all`: the `next_page_token` of the previous response.
@@ -4211,7 +4235,7 @@ pub struct Job {
     #[prost(bool, tag = "3")]
     pub keeps_outcomes: bool,
     /// WAITING: what holds the job. It is `resume` (the group is paused), `job` (`blocking_id` has the same
-    /// key), `consumer` (the group has none), `rate`, `place` (`pending_max` is reached) or `turn`.
+    /// key), `consumer` (no worker is connected), `rate`, `place` (`pending_max` is reached) or `turn`.
     #[prost(string, tag = "4")]
     pub waits_for: ::prost::alloc::string::String,
     /// WAITING: the job that must end first.
@@ -4238,6 +4262,9 @@ pub struct Job {
     /// DONE, DEAD and CANCELLED: the Unix time of the end in milliseconds, if the group has kept the outcome.
     #[prost(uint64, optional, tag = "12")]
     pub ended_ms: ::core::option::Option<u64>,
+    /// RETRYING: the job has not failed. Its worker has put it off, and that delivery did not count.
+    #[prost(bool, tag = "13")]
+    pub snoozed: bool,
 }
 /// The request of `GetJobs`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4582,8 +4609,8 @@ pub mod groups_client {
         /// others. It needs the permission to consume, and further ones only for what it has to change. So
         /// every worker may call it when it starts, also while two releases with different options run.
         ///
-        /// A new group gets the dead-letter stream `{STREAM}:dead`, and `protect` if its stream has a
-        /// retention, unless the request names these options.
+        /// A new group gets the dead-letter stream `{STREAM}:dead`, unless the request names that option. The
+        /// response has a warning for each option that the call has changed.
         pub async fn declare_group(
             &mut self,
             request: impl tonic::IntoRequest<super::DeclareGroupRequest>,
@@ -5029,8 +5056,8 @@ pub mod groups_server {
         /// others. It needs the permission to consume, and further ones only for what it has to change. So
         /// every worker may call it when it starts, also while two releases with different options run.
         ///
-        /// A new group gets the dead-letter stream `{STREAM}:dead`, and `protect` if its stream has a
-        /// retention, unless the request names these options.
+        /// A new group gets the dead-letter stream `{STREAM}:dead`, unless the request names that option. The
+        /// response has a warning for each option that the call has changed.
         async fn declare_group(
             &self,
             request: tonic::Request<super::DeclareGroupRequest>,
@@ -6157,6 +6184,10 @@ pub struct AppendRequest {
     /// server chooses the entry's id. A repeated append returns the id of the first one and adds
     /// nothing. `XADD` with `IDMP` uses the same table.
     ///
+    /// From format 18 on, an append whose fields differ from those of the first one fails with
+    /// FAILED_PRECONDITION, reason `REQUEST_ID_REUSED`, and the metadata has the `first_id`. Traces and
+    /// the order of fields don't count. With `answered` or `first_wins`, no fields are compared.
+    ///
     /// Servers with format 1 ignore these fields.
     #[prost(string, tag = "8")]
     pub producer: ::prost::alloc::string::String,
@@ -6176,6 +6207,9 @@ pub struct AppendRequest {
     /// appends in concurrent calls keep their order. Set it only if the cluster has format 16.
     #[prost(uint64, optional, tag = "13")]
     pub follows: ::core::option::Option<u64>,
+    /// A repeat of this request id succeeds whatever its fields are, and the first entry stays.
+    #[prost(bool, tag = "14")]
+    pub first_wins: bool,
     /// If unset, the server chooses the id from the leader's clock and the stream's last id.
     #[prost(oneof = "append_request::Id", tags = "3, 4")]
     pub id: ::core::option::Option<append_request::Id>,
@@ -6321,7 +6355,7 @@ pub struct AppendAllRequest {
     #[prost(message, optional, tag = "4")]
     pub last_id: ::core::option::Option<EntryId>,
     /// As in `AppendRequest`: a repeated request returns the ids of the first one and adds nothing. With
-    /// another number of entries it counts as another request.
+    /// another number of entries it fails, also with `first_wins`.
     #[prost(string, tag = "5")]
     pub producer: ::prost::alloc::string::String,
     /// Names this request among those of its producer, so that a repeat appends nothing.
@@ -6330,6 +6364,9 @@ pub struct AppendAllRequest {
     /// As in `AppendRequest`.
     #[prost(uint64, optional, tag = "7")]
     pub answered: ::core::option::Option<u64>,
+    /// As in `AppendRequest`.
+    #[prost(bool, tag = "8")]
+    pub first_wins: bool,
 }
 /// The response of `AppendAll`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6532,6 +6569,9 @@ pub struct RangeRequest {
     /// Leaves out the entries that are appended after the call has begun.
     #[prost(bool, tag = "12")]
     pub end_at_last: bool,
+    /// Asks for `position_lost`, for a call that resumes an earlier one.
+    #[prost(bool, tag = "13")]
+    pub report_position_lost: bool,
 }
 /// A page of entries. A missing stream has no pages.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6552,6 +6592,10 @@ pub struct RangeResponse {
     /// Confirms `having` and `end_at_last`, which servers before version 0.7.0 ignore.
     #[prost(bool, tag = "5")]
     pub knows_options: bool,
+    /// With `report_position_lost`: set in the only response if the stream ends before `after`, or before
+    /// the id that would precede `start`.
+    #[prost(message, optional, tag = "6")]
+    pub position_lost: ::core::option::Option<PositionLost>,
 }
 /// The progress of a search.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6586,7 +6630,8 @@ pub struct TailRequest {
     #[prost(string, tag = "6")]
     pub having: ::prost::alloc::string::String,
     /// Ends the call after the first entry with the field `NAME`, or exactly `NAME=VALUE`, even if the
-    /// filters leave that entry out. A call that resumes at such an entry ends at once.
+    /// filters leave that entry out. A call that resumes at such an entry ends at once. `NAME` alone ignores the
+    /// values `false`, `0`, `no`, `null` and `none`.
     #[prost(string, tag = "7")]
     pub until: ::prost::alloc::string::String,
     /// Asks for a response with `caught_up`.
@@ -6947,6 +6992,9 @@ pub struct AppendMultiRequest {
     /// with FAILED_PRECONDITION, reason `PARTLY_REPEATED`.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// As in `AppendRequest`.
+    #[prost(bool, tag = "4")]
+    pub first_wins: bool,
 }
 /// The response of `AppendMulti`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7204,7 +7252,8 @@ pub mod streams_client {
         }
         /// Keeps an entry beside its stream, and appends it with a fresh id when it is due: never early,
         /// once, and in the order of due times. A missing stream is created. With a `name`, the call may be
-        /// repeated until the entry is due; afterwards the name is free again.
+        /// repeated until the entry is due; afterwards the name is free again. If a different entry waits
+        /// under the name, the call needs `replace`, and otherwise fails with the reason `SCHEDULED_DIFFERS`.
         pub async fn schedule(
             &mut self,
             request: impl tonic::IntoRequest<super::ScheduleRequest>,
@@ -7703,7 +7752,8 @@ pub mod streams_server {
         >;
         /// Keeps an entry beside its stream, and appends it with a fresh id when it is due: never early,
         /// once, and in the order of due times. A missing stream is created. With a `name`, the call may be
-        /// repeated until the entry is due; afterwards the name is free again.
+        /// repeated until the entry is due; afterwards the name is free again. If a different entry waits
+        /// under the name, the call needs `replace`, and otherwise fails with the reason `SCHEDULED_DIFFERS`.
         async fn schedule(
             &self,
             request: tonic::Request<super::ScheduleRequest>,

@@ -28,13 +28,22 @@ pub(crate) struct Later {
     /// The time zone of --cron, such as Europe/Berlin [default: UTC].
     #[arg(long, value_name = "ZONE", requires = "cron", conflicts_with_all = ["delay", "at", "every"])]
     pub(crate) tz: Option<String>,
-    /// The name of one scheduled entry. If an entry has it already, that one stays and nothing is
-    /// added.
+    /// The name of one scheduled entry. If the same entry waits under it, nothing is added. A different one
+    /// needs --replace.
     #[arg(long, requires = "when", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) name: Option<String>,
     /// Replace the entry that is scheduled under --name.
     #[arg(long, requires = "name")]
     pub(crate) replace: bool,
+}
+
+/// What a double quote at the start of a value means in a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Quoting {
+    /// It begins a quoted value, which may have separators and line ends.
+    Csv,
+    /// It is a character like any other.
+    Text,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -140,7 +140,7 @@ pub(crate) struct PolicyChanges {
     /// The stream for entries that are given up or rejected [default: {KEY}:dead].
     #[arg(long, value_name = "KEY")]
     pub(crate) dead_letter: Option<String>,
-    /// Keep retention from removing entries that the group still needs.
+    /// With `false`, retention and idle time may remove the group's unfinished jobs [default: true].
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) protect: Option<bool>,
     /// Deliver the entries that have the same value in this field one at a time, in their order.
@@ -269,13 +269,13 @@ pub(crate) struct Requeue {
 pub(crate) struct Redrive {
     #[command(flatten)]
     pub(crate) names: Names,
-    /// Ids in the dead-letter stream.
+    /// Ids of dead letters, or of their jobs.
     #[arg(value_name = "ID", group = "which")]
     pub(crate) ids: Vec<EntryId>,
     /// All dead letters that the group has now.
     #[arg(long, group = "which")]
     pub(crate) all: bool,
-    /// Append entries anew that no longer exist. All groups of the stream then get them.
+    /// Append entries anew that no longer exist. The stream's other groups skip them.
     #[arg(long)]
     pub(crate) add_missing: bool,
     #[command(flatten)]

@@ -87,7 +87,7 @@ pub(crate) struct Trim {
     /// Remove the entries before an id, an age such as 2h, or a time as for `weir read --from`.
     #[arg(long, value_name = "ID", group = "keep", value_parser = |text: &str| position(text, 0))]
     pub(crate) before: Option<EntryId>,
-    /// Do not ask. Without a terminal, nothing is asked anyway.
+    /// Do not ask. Without a terminal, this is needed only to remove unfinished jobs.
     #[arg(long, short)]
     pub(crate) yes: bool,
     #[command(flatten)]

@@ -71,7 +71,7 @@ async fn append_one(
 
 async fn append_input(client: &Client, args: &cli::Append) -> Result<(), CommandError> {
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let (entries, mut input_error) = input::entries(args, template(args));
+    let (entries, ending) = input::entries(args, template(args))?;
     // Results arrive in the order of the entries, so the n-th result belongs to the n-th place.
     let (sent, places) = std::sync::mpsc::channel();
     let appends = entries.map(move |(place, append)| {
@@ -88,21 +88,22 @@ async fn append_input(client: &Client, args: &cli::Append) -> Result<(), Command
             Some(id) => {
                 progress.add();
                 if args.ids {
-                    drop(writeln!(stdout, "{id}"));
+                    out::note_written(writeln!(stdout, "{id}"));
                 }
             }
             // Send no more entries, but wait for the results of those already sent.
             None => drop(stop.take()),
         }
     }
-    drop(stdout.flush());
+    out::note_written(stdout.flush());
     progress.finish();
-    if let Some(failed) = summary.failed(args) {
-        return Err(failed);
-    }
-    match input_error.recv().await {
-        Some(error) => Err(CommandError::request(error.to_string())),
-        None => Ok(()),
+    match summary.failed(args) {
+        Some(failed) if summary.has_gaps() => Err(failed),
+        Some(failed) => Err(input::resumable(failed, args, summary.appended_before)),
+        None => ending
+            .result()
+            .await
+            .map_err(|failed| input::resumable(failed, args, summary.appended_before)),
     }
 }
 
@@ -142,6 +143,8 @@ struct Summary {
     failures: Vec<FailedRange>,
     /// The number of other entries that failed.
     more_failed: u64,
+    /// The number of entries appended before the first failure.
+    appended_before: u64,
     /// The number of entries appended after the first failure.
     appended_after: u64,
 }
@@ -162,7 +165,9 @@ impl Summary {
         let number = self.count;
         let error = match result {
             Ok(id) => {
-                if !self.failures.is_empty() {
+                if self.failures.is_empty() {
+                    self.appended_before += 1;
+                } else {
                     self.appended_after += 1;
                 }
                 return Some(id);
@@ -186,6 +191,12 @@ impl Summary {
             }),
         }
         None
+    }
+
+    /// Whether an entry after the first failure was appended, or may have been.
+    fn has_gaps(&self) -> bool {
+        self.appended_after > 0
+            || self.failures.iter().any(|it| matches!(it.error, Error::Unknown(_)))
     }
 
     /// The failures, one per line. The exit code is the greatest one, so an unknown outcome wins.

@@ -21,7 +21,7 @@ pub(super) fn ask(danger: &str) -> Result<(), CommandError> {
     }
 }
 
-/// Asks only at a terminal, and otherwise says what will happen: scripts have always run this change without --yes.
+/// Asks only at a terminal, and otherwise says what will happen. For a change that scripts run regularly.
 pub(super) fn ask_or_tell(danger: &str, yes: bool) -> Result<(), CommandError> {
     if !yes && stdin().is_terminal() {
         return ask(danger);

@@ -100,7 +100,9 @@ fn remove(args: &cli::Remove) -> Result<(), CommandError> {
     if !yes {
         confirm::ask(&format!(
             "this deletes the group {}, with {} pending and {} unread entries",
-            names.group, status.pending_count, status.lag
+            out::word(names.group.as_bytes()),
+            status.pending_count,
+            status.lag
         ))?;
     }
     let existed = with_group(common, names, async |group| group.delete().await)?;
@@ -135,7 +137,9 @@ async fn print_policy(group: &ConsumerGroup, is_json: bool) -> Result<(), Error>
 fn changed(mut policy: Policy, group: &ConsumerGroup, changes: &cli::PolicyChanges) -> Policy {
     policy.ack_wait = changes.ack_wait.or(policy.ack_wait).filter(|wait| !wait.is_zero());
     policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
-    policy.protect = changes.protect.unwrap_or(policy.protect);
+    if let Some(protect) = changes.protect {
+        policy = if protect { policy.protect() } else { policy.no_protect() };
+    }
     policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
     policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
     policy.job_options = changed_job_options(policy.job_options.unwrap_or_default(), changes);
@@ -198,6 +202,15 @@ fn changed_job_options(before: JobOptions, changes: &cli::PolicyChanges) -> Opti
 
 async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error> {
     let mut requeued = group.requeue(&args.ids).await?;
+    if requeued == 0 && !args.ids.is_empty() {
+        let message =
+            "none of these entries is pending; `weir group state` says what has become of them";
+        return Err(Error::NotFound(weir_client::Detail {
+            message: message.to_owned(),
+            ..Default::default()
+        }));
+    }
+    let mut freed = 0;
     if args.ids.is_empty() {
         let cli::Filter { consumer, idle } = &args.filter;
         // Without a limit, the command could follow busy workers for ever.
@@ -209,27 +222,39 @@ async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error>
             requeued += group.requeue(&ids).await?;
             progress.set(requeued);
         }
+        freed = group
+            .free_cancelled(consumer.clone().map(Bytes::from), idle.unwrap_or_default())
+            .await?;
+    }
+    if freed > 0 {
+        out::note(format!("also freed the keys of {freed} cancelled jobs"));
     }
     listing::print_counts(&[("requeued", requeued)], args.common.json);
     Ok(())
 }
 
 async fn redrive(group: ConsumerGroup, args: &cli::Redrive) -> Result<(), Error> {
-    let mut sum = group.redrive(&args.ids, args.add_missing).await?;
-    if args.all {
-        let mut steps = group.redrive_all(args.add_missing);
-        let mut progress = Progress::new("redrove", None);
-        while let Some(step) = steps.try_next().await? {
-            sum += step;
-            progress.set(sum.redriven);
+    let redriven = async {
+        let mut sum = group.redrive(&args.ids, args.add_missing).await?;
+        if args.all {
+            let mut steps = group.redrive_all(args.add_missing);
+            let mut progress = Progress::new("redrove", None);
+            while let Some(step) = steps.try_next().await? {
+                sum += step;
+                progress.set(sum.redriven);
+            }
         }
-    }
-    let Redriven { redriven, kept } = sum;
+        Ok(sum)
+    };
+    let Redriven { redriven, kept } = redriven.await.map_err(naming_flag)?;
     listing::print_counts(&[("redriven", redriven), ("kept", kept)], args.common.json);
-    if kept > 0 && !args.add_missing {
-        out::note(
-            "dead letters whose entries no longer exist are kept; --add-missing appends them anew",
-        );
-    }
     Ok(())
+}
+
+/// The library's advice names its own parameter.
+fn naming_flag(mut error: Error) -> Error {
+    if let Error::Refused(detail) = &mut error {
+        detail.message = detail.message.replace("`add_missing`", "--add-missing");
+    }
+    error
 }

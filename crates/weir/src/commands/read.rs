@@ -25,6 +25,7 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
         end: args.to.as_deref().map(cli::values::last_position).transpose().map_err(invalid)?,
         limit: args.limit,
         reverse: args.reverse,
+        allows_gaps: allows_gaps(args),
     };
     if range.start.zip(range.end).is_some_and(|(start, end)| start > end) {
         out::note("warning: the range is empty; --from is its older end, also with --reverse");
@@ -49,6 +50,25 @@ pub(crate) fn run(args: &cli::Read) -> Result<(), CommandError> {
     })
 }
 
+/// A read that resumes at an id must miss nothing. One that begins at a time only warns.
+fn allows_gaps(args: &cli::Read) -> bool {
+    let is_id = |text: &str| text.contains('-') && text.trim().parse::<EntryId>().is_ok();
+    args.allow_gaps || !args.from.as_deref().is_some_and(is_id)
+}
+
+fn failed(args: &cli::Read, error: &Error) -> CommandError {
+    let failed = cluster::failed(&args.cluster, error);
+    match error {
+        Error::NotFound(detail)
+            if detail.reason == "TRIMMED"
+                || detail.reason == "POSITION_LOST" && args.until.is_none() =>
+        {
+            failed.with_hint("--allow-gaps reads on")
+        }
+        _ => failed,
+    }
+}
+
 /// The client takes an empty text for an option that is not set.
 fn text_of(option: &Option<String>) -> &str {
     option.as_deref().unwrap_or_default()
@@ -71,11 +91,11 @@ async fn print(
         None => Progress::new("read", length.into_iter().chain(range.limit).min()),
     };
     let mut examined_count = 0;
-    let mut pages = client
-        .search(Search::of(range).containing(text_of(&args.filter)).having(text_of(&args.having)));
+    let search = Search::of(range).containing(text_of(&args.filter)).having(text_of(&args.having));
+    let mut pages = client.search(search);
     loop {
         let next = cluster::report_delay(pages.try_next(), cluster::obstacle(client)).await;
-        let Some(page) = next.map_err(|error| cluster::failed(&args.cluster, &error))? else {
+        let Some(page) = next.map_err(|error| failed(args, &error))? else {
             break;
         };
         if let Err(error) = progress.suspend(|| write(args, &page)) {
@@ -90,6 +110,11 @@ async fn print(
 
 /// Prints entries as they are appended, up to `--limit` or `--until`.
 async fn follow(client: &Client, args: &cli::Read, range: Range) -> Result<(), CommandError> {
+    if !range.allows_gaps {
+        // A follower takes the id before `5-0` for a time, and would not notice that the stream ends before it.
+        let first = client.range(range.clone().limit(1)).try_next().await;
+        first.map_err(|error| failed(args, &error))?;
+    }
     let after = range.start.and_then(EntryId::previous).unwrap_or(EntryId::MIN);
     let mut left = range.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
     let follow = Follow::of(range.stream)
@@ -97,10 +122,9 @@ async fn follow(client: &Client, args: &cli::Read, range: Range) -> Result<(), C
         .containing(text_of(&args.filter))
         .having(text_of(&args.having))
         .until(text_of(&args.until));
-    let mut pages = client.follow(follow);
+    let mut pages = client.follow(if allows_gaps(args) { follow.allow_gaps() } else { follow });
     while left > 0
-        && let Some(mut page) =
-            pages.try_next().await.map_err(|error| cluster::failed(&args.cluster, &error))?
+        && let Some(mut page) = pages.try_next().await.map_err(|error| failed(args, &error))?
     {
         match page.position_lost {
             Some(EntryId::MIN) => out::note("warning: the stream was deleted or has expired"),

@@ -140,7 +140,7 @@ async fn into_new_cluster(
         nodes: args.nodes_count,
         shards,
         base_port: args.base_port.unwrap_or(6379),
-        extra: String::new(),
+        extra: files::WEB_SECTION.to_owned(),
     };
     layout.check()?;
     if let Some(port) = local::ports_in_use(layout.ports()).first() {

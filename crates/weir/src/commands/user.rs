@@ -40,19 +40,27 @@ async fn add(args: &Add) -> Result<(), CommandError> {
     let request = UserRequest::new(&args.name, &rules(args, &password), args.replace)
         .map_err(|error| CommandError::request(error.to_string()))?;
     let timeout = Duration::from_secs(args.cluster.timeout);
+    print_password(args, &password)?;
     user_by_file::add(dir, &request, timeout).await?;
-    print_added(args, &password);
+    note_added(args);
     Ok(())
 }
 
-fn print_added(args: &Add, password: &str) {
+/// Prints a generated password before it takes effect. A password that nobody has seen could lock everybody out.
+fn print_password(args: &Add, password: &str) -> Result<(), CommandError> {
+    if args.new_password_file.is_some() {
+        return Ok(());
+    }
+    out::try_print(password).map_err(|error| {
+        CommandError::machine(format!("cannot write the password: {error}; nothing was changed"))
+    })
+}
+
+fn note_added(args: &Add) {
     let name = &args.name;
     match args.new_password_file {
         Some(_) => out::note(format!("added the user {name}")),
-        None => {
-            out::note(format!("added the user {name}; its password is not shown again"));
-            out::print(password);
-        }
+        None => out::note(format!("added the user {name}; its password is not shown again")),
     }
 }
 
@@ -66,8 +74,9 @@ async fn add_with_login(args: &Add, password: &str) -> Result<(), CommandError> 
             "the user {name} exists; --replace replaces its rights and its password"
         )));
     }
+    print_password(args, password)?;
     client.set_user(name, rules(args, password)).await.map_err(failed)?;
-    print_added(args, password);
+    note_added(args);
     let is_open =
         |user: &User| user.name == "default" && user.rules.iter().take(2).eq(["on", "nopass"]);
     if name != "default" && users.iter().any(is_open) {

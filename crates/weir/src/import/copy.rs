@@ -2,6 +2,7 @@
 //! positions of groups and pending entries are, since they may have changed.
 
 use base::EntryId;
+use bytes::Bytes;
 
 use super::cursor::{Cursor, PAGE_BYTES, PAGE_ITEMS_MAX};
 use super::error::ImportError;
@@ -47,8 +48,9 @@ pub(super) async fn copy_stream(
 
     let earlier_groups = copier.target.groups(key).await?;
     for (name, group) in &groups {
-        copier.set_position(name, *group, earlier_groups.contains_key(name)).await?;
+        let mark = copier.set_position(name, *group, earlier_groups.get(name)).await?;
         copier.copy_pending(name).await?;
+        copier.target.call(&[b"XGROUP", b"DELCONSUMER", key, name, &mark]).await?;
         copier.copy_consumers(name).await?;
     }
     observer(Step::Groups(stream, groups.len()));
@@ -161,18 +163,29 @@ impl Copier<'_> {
         self.target.call_all(&[set]).await
     }
 
+    /// Creates or moves a group, and marks its pending entries as incomplete. Returns the name of the mark.
     async fn set_position(
         &mut self,
         name: &[u8],
         group: GroupPosition,
-        exists: bool,
-    ) -> Result<(), ImportError> {
-        let verb: &[u8] = if exists { b"SETID" } else { b"CREATE" };
+        earlier: Option<&GroupPosition>,
+    ) -> Result<Bytes, ImportError> {
+        let verb: &[u8] = if earlier.is_some() { b"SETID" } else { b"CREATE" };
         let mut set = request(&[b"XGROUP", verb, self.key, name, &word(group.last_delivered_id)]);
         if let Some(read) = group.entries_read {
             set.extend([word("ENTRIESREAD"), word(read)]);
         }
-        self.target.call_all(&[set]).await
+        let mark = rules::mark(match earlier {
+            Some(it) => rules::copied_up_to(
+                it.last_delivered_id,
+                &self.target.consumers(self.key, name).await?,
+            ),
+            None => EntryId::MIN,
+        });
+        self.target
+            .transact(&[set, request(&[b"XGROUP", b"CREATECONSUMER", self.key, name, &mark])])
+            .await?;
+        Ok(mark)
     }
 
     async fn copy_pending(&mut self, group: &[u8]) -> Result<(), ImportError> {

@@ -261,10 +261,11 @@ pub(super) fn integer(value: &Value) -> Result<i64, Malformed> {
     value.as_integer().ok_or_else(|| not("a number", value))
 }
 
+pub(super) fn id_of_text(text: &str) -> Option<EntryId> {
+    let (ms, seq) = text.split_once('-')?;
+    Some(EntryId::new(ms.parse().ok()?, seq.parse().ok()?))
+}
+
 fn id(value: &Value) -> Result<EntryId, Malformed> {
-    let parse = || {
-        let (ms, seq) = value.as_text()?.split_once('-')?;
-        Some(EntryId::new(ms.parse().ok()?, seq.parse().ok()?))
-    };
-    parse().ok_or_else(|| not("an id", value))
+    value.as_text().and_then(id_of_text).ok_or_else(|| not("an id", value))
 }

@@ -4,10 +4,12 @@
 //! Continuing moves the stream's groups and acknowledges pending entries. That would lose the work
 //! of another stream of the same name, and of a copy that clients already use.
 
+use std::collections::BTreeSet;
+
 use base::EntryId;
 use bytes::Bytes;
 
-use super::reply::{Entry, Groups, Stream};
+use super::reply::{Entry, Groups, Stream, id_of_text};
 
 /// Why a key at the target must be left alone. The text continues a sentence about the key.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,6 +32,12 @@ pub(crate) enum Conflict {
         .0.escape_ascii()
     )]
     GroupAhead(Bytes),
+    #[error(
+        "its group {} has finished the job {id} there, which is still pending at the source and would run again. Acknowledge \
+         it at the source or, if no client uses it, destroy the group at the target",
+        group.escape_ascii()
+    )]
+    JobFinished { group: Bytes, id: EntryId },
     #[error(
         "has lost entries up to {0} that the source still has. If no client uses it, delete the \
          stream at the target"
@@ -73,6 +81,22 @@ pub(super) fn check(source: &Version, target: &Version, probes: &Probes) -> Resu
         }
     }
     Ok(())
+}
+
+/// While an import copies the pending entries of a group, the group has a consumer whose name is this prefix and the
+/// position up to which they were complete before. After an interruption, the next run can thus tell a pending entry
+/// that was never copied from one that a worker has finished.
+const MARK_PREFIX: &str = "weir-import:";
+
+/// The name of the consumer that marks a group whose pending entries are complete only up to `position`.
+pub(super) fn mark(position: EntryId) -> Bytes {
+    format!("{MARK_PREFIX}{position}").into()
+}
+
+/// The position up to which earlier runs have copied the pending entries of a group at the target.
+pub(super) fn copied_up_to(position: EntryId, consumers: &BTreeSet<Bytes>) -> EntryId {
+    let of_mark = |name: &Bytes| id_of_text(str::from_utf8(name).ok()?.strip_prefix(MARK_PREFIX)?);
+    consumers.iter().filter_map(of_mark).min().unwrap_or(position)
 }
 
 /// The id from which the source's entries are missing at the target. `None` if no id is left.

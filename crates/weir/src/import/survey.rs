@@ -6,9 +6,10 @@ use base::EntryId;
 use bytes::Bytes;
 use resp::Value;
 
+use super::cursor::Cursor;
 use super::error::ImportError;
 use super::progress::{Observer, Omission, Step};
-use super::reply::{self, Stream};
+use super::reply::{self, Pending, Stream};
 use super::rules::{self, Conflict, Probes, Version};
 use super::server::{Key, Server};
 
@@ -160,7 +161,37 @@ async fn conflict(
     }
     let copy = Version { stream: copy, groups: target.groups(key).await? };
     let original = Version { stream: original, groups: source.groups(key).await? };
-    Ok(rules::check(&original, &copy, &probes).err())
+    if let Err(conflict) = rules::check(&original, &copy, &probes) {
+        return Ok(Some(conflict));
+    }
+    for (name, group) in copy.groups.iter().filter(|(name, _)| original.groups.contains_key(*name))
+    {
+        let copied =
+            rules::copied_up_to(group.last_delivered_id, &target.consumers(key, name).await?);
+        if let Some(id) = finished_at_target(source, target, key, name, copied).await? {
+            return Ok(Some(Conflict::JobFinished { group: name.clone(), id }));
+        }
+    }
+    Ok(None)
+}
+
+/// The first job up to `last` that is pending at the source, and that the target has passed and no longer has pending.
+async fn finished_at_target(
+    source: &mut Server,
+    target: &mut Server,
+    key: &[u8],
+    group: &[u8],
+    last: EntryId,
+) -> Result<Option<EntryId>, ImportError> {
+    let mut originals = Cursor::pending(key, group);
+    let mut copies = Cursor::pending(key, group);
+    while let Some(Pending { id, .. }) = originals.next(source).await?.filter(|it| it.id <= last) {
+        // A pending entry whose entry was deleted is never copied.
+        if !copies.seek(target, id).await? && target.first_entry(key, id, id).await?.is_some() {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
 }
 
 /// The target's keys of a type that match a pattern, and that the source does not have as such. An

@@ -174,6 +174,7 @@ fn a_shard_is_saved_as_of_one_moment_however_slowly_it_is_read() {
     let mut restored = Cluster::of_files(&deployment.path("new"), ports.first_of(1), 1);
     restored.start_all().unwrap();
     assert_eq!(restored.client(0).text("XLEN large"), format!(":{count}"));
+    assert_eq!(tests::client::http_get(&restored.nodes[0].http(), "/v1/status").unwrap().0, 200);
 }
 
 #[test]

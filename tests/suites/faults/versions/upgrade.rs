@@ -237,8 +237,21 @@ fn data_backup_and_repository_of_the_ninth_release_are_read_completely() {
     let stored = Stored::unpack(NINTH);
     let mut cluster = stored.check_backups_and_start();
     assert_eq!(cluster.status().unwrap()["format"], 17);
+    let mut client = cluster.client(1);
+    client.ask("XGROUP CREATE newest g 0 MKSTREAM");
+    assert_refused_until_finished(&cluster, 1, &[OF_FORMAT_18]);
+    let append = || {
+        let entries = weir_client::AppendAll::to("newest").entry([("f", "1")]).entry([("f", "2")]);
+        let once = weir_client::Conditions::default().once("shop", "order-7");
+        block_on(async { grpc::client(&cluster, 1).append_all(entries, once).await }).unwrap()
+    };
+    let ids = append();
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
+    let is_accepted = || client.text(OF_FORMAT_18) == "+OK";
+    tests::wait::until_true("the node to learn the format", HANG_LIMIT, is_accepted).unwrap();
+    assert_eq!(append(), ids);
+    client.ask("DEL newest");
     cluster.restart(0).unwrap();
     stored.check(&cluster);
     cluster.wait_equal(HANG_LIMIT).unwrap();
@@ -359,6 +372,9 @@ const OF_FORMAT_15: &str = "CONFIG SET shard-collections-max-bytes 256mb";
 
 /// A request that nodes of the seventh release couldn't apply.
 const OF_FORMAT_16: &str = "XADDMULTI 1 newest TO newest FIELDS 1 f v";
+
+/// A request that nodes of the ninth release couldn't apply.
+const OF_FORMAT_18: &str = "XGROUP SETPOLICY newest g NOPROTECT";
 
 /// Requests that nodes of the eighth release couldn't apply.
 const OF_FORMAT_17: [&str; 5] = [

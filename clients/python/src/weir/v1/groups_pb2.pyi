@@ -56,7 +56,7 @@ JOB_STATE_CANCELLED: JobState
 JOB_STATE_UNKNOWN: JobState
 
 class Policy(_message.Message):
-    __slots__ = ("ack_wait_ms", "backoff_ms", "deliveries_max", "dead_letter_stream", "dead_letter_stream_bytes", "protect", "controls", "quotas", "job_options")
+    __slots__ = ("ack_wait_ms", "backoff_ms", "deliveries_max", "dead_letter_stream", "dead_letter_stream_bytes", "protect", "controls", "quotas", "job_options", "no_protect")
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     BACKOFF_MS_FIELD_NUMBER: _ClassVar[int]
     DELIVERIES_MAX_FIELD_NUMBER: _ClassVar[int]
@@ -66,6 +66,7 @@ class Policy(_message.Message):
     CONTROLS_FIELD_NUMBER: _ClassVar[int]
     QUOTAS_FIELD_NUMBER: _ClassVar[int]
     JOB_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    NO_PROTECT_FIELD_NUMBER: _ClassVar[int]
     ack_wait_ms: int
     backoff_ms: _containers.RepeatedScalarFieldContainer[int]
     deliveries_max: int
@@ -75,7 +76,8 @@ class Policy(_message.Message):
     controls: Controls
     quotas: Quotas
     job_options: JobOptions
-    def __init__(self, ack_wait_ms: _Optional[int] = ..., backoff_ms: _Optional[_Iterable[int]] = ..., deliveries_max: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., dead_letter_stream_bytes: _Optional[bytes] = ..., protect: bool = ..., controls: _Optional[_Union[Controls, _Mapping]] = ..., quotas: _Optional[_Union[Quotas, _Mapping]] = ..., job_options: _Optional[_Union[JobOptions, _Mapping]] = ...) -> None: ...
+    no_protect: bool
+    def __init__(self, ack_wait_ms: _Optional[int] = ..., backoff_ms: _Optional[_Iterable[int]] = ..., deliveries_max: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., dead_letter_stream_bytes: _Optional[bytes] = ..., protect: bool = ..., controls: _Optional[_Union[Controls, _Mapping]] = ..., quotas: _Optional[_Union[Quotas, _Mapping]] = ..., job_options: _Optional[_Union[JobOptions, _Mapping]] = ..., no_protect: bool = ...) -> None: ...
 
 class JobOptions(_message.Message):
     __slots__ = ("priority_by", "priority_by_bytes", "keep_outcomes_ms")
@@ -598,24 +600,36 @@ class PendingEntry(_message.Message):
     def __init__(self, id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., consumer: _Optional[str] = ..., consumer_bytes: _Optional[bytes] = ..., idle_ms: _Optional[int] = ..., deliveries: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class RequeueRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids", "cancelled")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
     group_bytes: bytes
     ids: _containers.RepeatedCompositeFieldContainer[_types_pb2.EntryId]
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ...) -> None: ...
+    cancelled: CancelledRuns
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ..., cancelled: _Optional[_Union[CancelledRuns, _Mapping]] = ...) -> None: ...
+
+class CancelledRuns(_message.Message):
+    __slots__ = ("consumer", "idle_ms")
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    IDLE_MS_FIELD_NUMBER: _ClassVar[int]
+    consumer: bytes
+    idle_ms: int
+    def __init__(self, consumer: _Optional[bytes] = ..., idle_ms: _Optional[int] = ...) -> None: ...
 
 class RequeueResponse(_message.Message):
-    __slots__ = ("requeued",)
+    __slots__ = ("requeued", "freed")
     REQUEUED_FIELD_NUMBER: _ClassVar[int]
+    FREED_FIELD_NUMBER: _ClassVar[int]
     requeued: int
-    def __init__(self, requeued: _Optional[int] = ...) -> None: ...
+    freed: int
+    def __init__(self, requeued: _Optional[int] = ..., freed: _Optional[int] = ...) -> None: ...
 
 class RedriveRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids", "all", "add_missing", "page_token")
@@ -648,7 +662,7 @@ class RedriveResponse(_message.Message):
     def __init__(self, redriven: _Optional[int] = ..., kept: _Optional[int] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ("id", "state", "keeps_outcomes", "waits_for", "blocking_id", "consumer", "deliveries", "due_in_ms", "reason", "result", "result_dropped", "ended_ms")
+    __slots__ = ("id", "state", "keeps_outcomes", "waits_for", "blocking_id", "consumer", "deliveries", "due_in_ms", "reason", "result", "result_dropped", "ended_ms", "snoozed")
     ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     KEEPS_OUTCOMES_FIELD_NUMBER: _ClassVar[int]
@@ -661,6 +675,7 @@ class Job(_message.Message):
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RESULT_DROPPED_FIELD_NUMBER: _ClassVar[int]
     ENDED_MS_FIELD_NUMBER: _ClassVar[int]
+    SNOOZED_FIELD_NUMBER: _ClassVar[int]
     id: _types_pb2.EntryId
     state: JobState
     keeps_outcomes: bool
@@ -673,7 +688,8 @@ class Job(_message.Message):
     result: bytes
     result_dropped: bool
     ended_ms: int
-    def __init__(self, id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., state: _Optional[_Union[JobState, str]] = ..., keeps_outcomes: bool = ..., waits_for: _Optional[str] = ..., blocking_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., consumer: _Optional[str] = ..., deliveries: _Optional[int] = ..., due_in_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ..., ended_ms: _Optional[int] = ...) -> None: ...
+    snoozed: bool
+    def __init__(self, id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., state: _Optional[_Union[JobState, str]] = ..., keeps_outcomes: bool = ..., waits_for: _Optional[str] = ..., blocking_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., consumer: _Optional[str] = ..., deliveries: _Optional[int] = ..., due_in_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ..., ended_ms: _Optional[int] = ..., snoozed: bool = ...) -> None: ...
 
 class GetJobsRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids")

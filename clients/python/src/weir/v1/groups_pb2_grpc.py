@@ -161,8 +161,8 @@ class GroupsServicer(object):
         others. It needs the permission to consume, and further ones only for what it has to change. So
         every worker may call it when it starts, also while two releases with different options run.
 
-        A new group gets the dead-letter stream `{STREAM}:dead`, and `protect` if its stream has a
-        retention, unless the request names these options.
+        A new group gets the dead-letter stream `{STREAM}:dead`, unless the request names that option. The
+        response has a warning for each option that the call has changed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

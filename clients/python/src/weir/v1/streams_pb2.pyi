@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class AppendRequest(_message.Message):
-    __slots__ = ("stream", "stream_text", "fields", "fields_text", "exact_id", "ms", "must_exist", "trim", "last_id", "producer", "request_id", "answered", "follows")
+    __slots__ = ("stream", "stream_text", "fields", "fields_text", "exact_id", "ms", "must_exist", "trim", "last_id", "producer", "request_id", "answered", "follows", "first_wins")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_TEXT_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -22,6 +22,7 @@ class AppendRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     ANSWERED_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_FIELD_NUMBER: _ClassVar[int]
+    FIRST_WINS_FIELD_NUMBER: _ClassVar[int]
     stream: bytes
     stream_text: str
     fields: _containers.RepeatedCompositeFieldContainer[_types_pb2.Field]
@@ -35,7 +36,8 @@ class AppendRequest(_message.Message):
     request_id: str
     answered: int
     follows: int
-    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., exact_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., ms: _Optional[int] = ..., must_exist: bool = ..., trim: _Optional[_Union[Trim, _Mapping]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ..., follows: _Optional[int] = ...) -> None: ...
+    first_wins: bool
+    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., exact_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., ms: _Optional[int] = ..., must_exist: bool = ..., trim: _Optional[_Union[Trim, _Mapping]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ..., follows: _Optional[int] = ..., first_wins: bool = ...) -> None: ...
 
 class TextField(_message.Message):
     __slots__ = ("name", "value")
@@ -112,7 +114,7 @@ class NewEntry(_message.Message):
     def __init__(self, fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ...) -> None: ...
 
 class AppendAllRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "entries", "last_id", "producer", "request_id", "answered")
+    __slots__ = ("stream", "stream_bytes", "entries", "last_id", "producer", "request_id", "answered", "first_wins")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
@@ -120,6 +122,7 @@ class AppendAllRequest(_message.Message):
     PRODUCER_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     ANSWERED_FIELD_NUMBER: _ClassVar[int]
+    FIRST_WINS_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     entries: _containers.RepeatedCompositeFieldContainer[NewEntry]
@@ -127,7 +130,8 @@ class AppendAllRequest(_message.Message):
     producer: str
     request_id: str
     answered: int
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., entries: _Optional[_Iterable[_Union[NewEntry, _Mapping]]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ...) -> None: ...
+    first_wins: bool
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., entries: _Optional[_Iterable[_Union[NewEntry, _Mapping]]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., answered: _Optional[int] = ..., first_wins: bool = ...) -> None: ...
 
 class AppendAllResponse(_message.Message):
     __slots__ = ("ids",)
@@ -236,7 +240,7 @@ class ScheduledEntry(_message.Message):
     def __init__(self, name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., due_ms: _Optional[int] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ..., skipped_count: _Optional[int] = ...) -> None: ...
 
 class RangeRequest(_message.Message):
-    __slots__ = ("stream", "stream_text", "start", "end", "limit", "reverse", "message_bytes_max", "after", "filter", "allow_empty_pages", "having", "end_at_last")
+    __slots__ = ("stream", "stream_text", "start", "end", "limit", "reverse", "message_bytes_max", "after", "filter", "allow_empty_pages", "having", "end_at_last", "report_position_lost")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_TEXT_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
@@ -249,6 +253,7 @@ class RangeRequest(_message.Message):
     ALLOW_EMPTY_PAGES_FIELD_NUMBER: _ClassVar[int]
     HAVING_FIELD_NUMBER: _ClassVar[int]
     END_AT_LAST_FIELD_NUMBER: _ClassVar[int]
+    REPORT_POSITION_LOST_FIELD_NUMBER: _ClassVar[int]
     stream: bytes
     stream_text: str
     start: _types_pb2.EntryId
@@ -261,21 +266,24 @@ class RangeRequest(_message.Message):
     allow_empty_pages: bool
     having: str
     end_at_last: bool
-    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., start: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., limit: _Optional[int] = ..., reverse: bool = ..., message_bytes_max: _Optional[int] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., filter: _Optional[str] = ..., allow_empty_pages: bool = ..., having: _Optional[str] = ..., end_at_last: bool = ...) -> None: ...
+    report_position_lost: bool
+    def __init__(self, stream: _Optional[bytes] = ..., stream_text: _Optional[str] = ..., start: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., limit: _Optional[int] = ..., reverse: bool = ..., message_bytes_max: _Optional[int] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., filter: _Optional[str] = ..., allow_empty_pages: bool = ..., having: _Optional[str] = ..., end_at_last: bool = ..., report_position_lost: bool = ...) -> None: ...
 
 class RangeResponse(_message.Message):
-    __slots__ = ("entries", "trimmed_id", "examined", "end", "knows_options")
+    __slots__ = ("entries", "trimmed_id", "examined", "end", "knows_options", "position_lost")
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     TRIMMED_ID_FIELD_NUMBER: _ClassVar[int]
     EXAMINED_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     KNOWS_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    POSITION_LOST_FIELD_NUMBER: _ClassVar[int]
     entries: _containers.RepeatedCompositeFieldContainer[_types_pb2.Entry]
     trimmed_id: _types_pb2.EntryId
     examined: Examined
     end: _types_pb2.EntryId
     knows_options: bool
-    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., knows_options: bool = ...) -> None: ...
+    position_lost: PositionLost
+    def __init__(self, entries: _Optional[_Iterable[_Union[_types_pb2.Entry, _Mapping]]] = ..., trimmed_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., examined: _Optional[_Union[Examined, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., knows_options: bool = ..., position_lost: _Optional[_Union[PositionLost, _Mapping]] = ...) -> None: ...
 
 class Examined(_message.Message):
     __slots__ = ("count", "last_id")
@@ -566,14 +574,16 @@ class StreamAppend(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., entries: _Optional[_Iterable[_Union[NewEntry, _Mapping]]] = ..., last_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class AppendMultiRequest(_message.Message):
-    __slots__ = ("appends", "producer", "request_id")
+    __slots__ = ("appends", "producer", "request_id", "first_wins")
     APPENDS_FIELD_NUMBER: _ClassVar[int]
     PRODUCER_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    FIRST_WINS_FIELD_NUMBER: _ClassVar[int]
     appends: _containers.RepeatedCompositeFieldContainer[StreamAppend]
     producer: str
     request_id: str
-    def __init__(self, appends: _Optional[_Iterable[_Union[StreamAppend, _Mapping]]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
+    first_wins: bool
+    def __init__(self, appends: _Optional[_Iterable[_Union[StreamAppend, _Mapping]]] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ..., first_wins: bool = ...) -> None: ...
 
 class AppendMultiResponse(_message.Message):
     __slots__ = ("ids",)

@@ -189,7 +189,8 @@ class StreamsServicer(object):
     def Schedule(self, request, context):
         """Keeps an entry beside its stream, and appends it with a fresh id when it is due: never early,
         once, and in the order of due times. A missing stream is created. With a `name`, the call may be
-        repeated until the entry is due; afterwards the name is free again.
+        repeated until the entry is due; afterwards the name is free again. If a different entry waits
+        under the name, the call needs `replace`, and otherwise fails with the reason `SCHEDULED_DIFFERS`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

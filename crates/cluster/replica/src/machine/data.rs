@@ -12,6 +12,7 @@ use bytes::Bytes;
 use shard_api::{Bus, Publication};
 use store::{Store, Unwanted};
 use streams::command::{Command, ReadGroup, ShardCommand, Stamp, StreamCommand};
+use streams::controls::Obstacle;
 use streams::event::Event;
 use streams::query::Query;
 use streams::reply::{Entry, EntryRef, Reply};
@@ -160,6 +161,17 @@ impl Data {
     /// Adapts the shard's state to a new cluster that is created by a promotion: see [`State::promote`].
     pub fn promote(&mut self, slots: PromotedSlots) -> Result<(), Broken> {
         self.blocks.open(|blocks| self.state.promote(blocks, slots))
+    }
+
+    /// The entries that hold others back: see [`State::obstacles`].
+    pub fn obstacles(&self, stamp: Stamp) -> Vec<Obstacle> {
+        let mut all = Vec::new();
+        // A block that can't be read here is reported when a command or a query needs it.
+        drop(self.blocks.open(|blocks| {
+            all = self.state.obstacles(blocks, stamp);
+            Ok(())
+        }));
+        all
     }
 
     /// The streams after the last applied log entry.

@@ -105,7 +105,11 @@ kinds! {
     BacklogFull = "backlog_full",
     /// A rejected entry holds back others of its group.
     RejectedEntry = "rejected_entry",
-    /// An unfinished entry keeps retention from removing the finished ones behind it.
+    /// A cancelled job keeps its key, and nothing will free it but its worker.
+    CancelledKeepsKey = "cancelled_keeps_key",
+    /// Snoozed jobs take all places of a tenant, whose other jobs wait.
+    TenantSnoozed = "tenant_snoozed",
+    /// An unfinished job keeps retention from removing entries.
     RetentionHeld = "retention_held",
     /// A consumer group has reached its limit of blocked entries, so newer entries with other ordering keys are
     /// not delivered.
@@ -125,8 +129,13 @@ kinds! {
 impl ProblemKind {
     /// Whether a node may tell its peers of such a problem. An older one would show the names in it to every user.
     pub fn is_for_peers(&self, format: Format) -> bool {
-        use ProblemKind::{BacklogFull, ConnectionsRefused, EntriesLost, RequestsRefused};
-        format.has(Feature::TroubleFigures)
-            || !matches!(self, ConnectionsRefused | RequestsRefused | EntriesLost | BacklogFull)
+        match self {
+            Self::ConnectionsRefused
+            | Self::RequestsRefused
+            | Self::EntriesLost
+            | Self::BacklogFull => format.has(Feature::TroubleFigures),
+            Self::CancelledKeepsKey | Self::TenantSnoozed => format.has(Feature::RulesV18),
+            _ => true,
+        }
     }
 }

@@ -5,69 +5,124 @@ use streams::limits::{ORDER_BLOCKED_MAX, OUTCOMES_MAX};
 
 use crate::problem::{Cause, Problem, ProblemKind};
 
-/// The problem of all obstacles of one kind. Names the first of them.
-pub fn of_obstacles(Obstacle { key, group, id, kind }: &Obstacle, groups_count: usize) -> Problem {
-    let group = Cause::from("the group ") + Cause::name_in(key, group) + " of " + Cause::key(key);
-    let (kind, cause, next_step) = match kind {
-        ObstacleKind::Rejected => (
-            ProblemKind::RejectedEntry,
+/// The most groups that a problem names beside the first. The metrics have more.
+const NAMED_GROUPS_MAX: usize = 20;
+
+fn group_of(Obstacle { key, group, .. }: &Obstacle) -> Cause {
+    Cause::name_in(key, group) + " of " + Cause::key(key)
+}
+
+/// The problem of all obstacles of one kind. Describes the first of them, and names the groups of the others.
+pub fn of_obstacles(first: &Obstacle, others: &[Obstacle]) -> Problem {
+    let (kind, next_step) = remedy_for(first.kind);
+    let named = Cause::joined(others.iter().take(NAMED_GROUPS_MAX).map(group_of), ", ");
+    let named = named.map(|it| {
+        Cause::from(format!(
+            ". {} groups have such an entry; among them are also ",
+            others.len() + 1
+        )) + it
+    });
+    kind.at(None, cause_of(first) + named.unwrap_or_default(), next_step)
+}
+
+fn cause_of(obstacle: &Obstacle) -> Cause {
+    let Obstacle { key, id, kind, tenant, .. } = obstacle;
+    let group = Cause::from("the group ") + group_of(obstacle);
+    match kind {
+        ObstacleKind::Rejected => {
             Cause::from(format!("the rejected entry {id} holds back others in "))
                 + group
-                + ", which has no dead-letter stream",
+                + ", which has no dead-letter stream"
+        }
+        ObstacleKind::HoldsRetention => {
+            group
+                + format!(
+                    " has not finished the entry {id}, and holds back retention: all later entries stay on disk"
+                )
+        }
+        ObstacleKind::CancelledKeepsKey => {
+            Cause::from(format!(
+                "the cancelled job {id} keeps its key until its worker reports, because "
+            )) + group
+                + " has no ACKWAIT"
+        }
+        ObstacleKind::SnoozesFillKey => {
+            Cause::from("snoozed jobs take all places of ")
+                + tenant.as_ref().map_or("a tenant".into(), |it| {
+                    Cause::from("the tenant ") + Cause::name_in(key, it)
+                })
+                + " in "
+                + group
+                + format!(", so its other jobs wait, such as {id}")
+        }
+        ObstacleKind::FillsGroup => {
+            group
+                + format!(
+                    " has reached its limit of {ORDER_BLOCKED_MAX} blocked entries, so newer entries \
+                     of other keys wait. The key of the entry {id} has the most"
+                )
+        }
+        ObstacleKind::LacksField => {
+            Cause::from("no recent entry has the field of ORDERBY or FAIRBY in ")
+                + group
+                + format!(", so jobs such as {id} are neither ordered by key nor take turns")
+        }
+        ObstacleKind::InvalidLevel => {
+            Cause::from(format!("the entry {id} has an invalid priority, which counts as 3 in "))
+                + group
+        }
+        ObstacleKind::OutcomesDropped => {
+            group
+                + format!(
+                    " had no room for the outcome of the job {id}, so it removed an older one early or \
+                     dropped a result. It has {OUTCOMES_MAX} outcomes, or a node is short of memory or disk space"
+                )
+        }
+    }
+}
+
+/// The kind of an obstacle's problem, and the next step.
+fn remedy_for(kind: ObstacleKind) -> (ProblemKind, &'static str) {
+    match kind {
+        ObstacleKind::Rejected => (
+            ProblemKind::RejectedEntry,
             "acknowledge it, retry it with `weir group requeue`, or set a stream with `weir group policy \
              --dead-letter`",
         ),
         ObstacleKind::HoldsRetention => (
             ProblemKind::RetentionHeld,
-            Cause::from(format!("the entry {id} is still pending in "))
-                + group
-                + ", and has held back retention for longer than \
-                 its period: all entries behind it stay on disk",
-            "`weir group pending` shows why. Acknowledge it, or set MAXDELIVER with `weir group policy \
-             --max-deliver N --dead-letter KEY`, so that a job which always fails becomes a dead letter",
+            "start its workers, or delete an unused group with `weir group rm`. If the job keeps failing, as `weir group \
+             pending` shows, set `weir group policy --max-deliver N`. With `--protect false`, retention removes unfinished jobs",
+        ),
+        ObstacleKind::CancelledKeepsKey => (
+            ProblemKind::CancelledKeepsKey,
+            "if that worker is gone, free the key with `weir group requeue --all`. With `weir group policy --ack-wait`, such \
+             keys are freed by themselves",
+        ),
+        ObstacleKind::SnoozesFillKey => (
+            ProblemKind::TenantSnoozed,
+            "if the snoozed jobs wait for those jobs, they wait for ever: raise `weir group policy --per-key`, or give the \
+             two kinds of job separate streams",
         ),
         ObstacleKind::FillsGroup => (
             ProblemKind::BlockedLimit,
-            group
-                + format!(
-                    " has reached its limit of {ORDER_BLOCKED_MAX} blocked entries, so newer entries \
-                 of other keys wait. The key of the entry {id} has the most"
-                ),
             "`weir group holds` names the key. Add workers, settle its pending entries, or give that key a \
              stream of its own",
         ),
         ObstacleKind::LacksField => (
             ProblemKind::FieldMissing,
-            Cause::from("no recent entry has the field of ORDERBY or FAIRBY in ")
-                + group
-                + format!(
-                    ", so jobs such as {id} are \
-                 neither ordered by key nor take turns"
-                ),
             "compare the field in `weir group policy` with the entries in `weir read`. It must be a field \
              of the entry itself, in the same case, and not a member of a JSON value",
         ),
         ObstacleKind::InvalidLevel => (
             ProblemKind::InvalidPriority,
-            Cause::from(format!("the entry {id} has an invalid priority, which counts as 3 in "))
-                + group,
             "let the producers write a single digit from 1 to 5 into the field of PRIORITYBY; 5 goes first",
         ),
         ObstacleKind::OutcomesDropped => (
             ProblemKind::OutcomesDropped,
-            group
-                + format!(
-                    " had no room for the outcome of the job {id}, so it removed an older one early or \
-                 dropped a result. It has {OUTCOMES_MAX} outcomes, or a node is short of memory or disk space"
-                ),
             "shorten the time with `weir group policy --keep-outcomes`, or free memory or disk space",
         ),
-    };
-    let others = match groups_count {
-        0 | 1 => String::new(),
-        count => format!(". {count} groups have such an entry"),
-    };
-    kind.at(None, cause + others, next_step)
+    }
 }
 
 #[cfg(test)]
@@ -93,15 +148,21 @@ mod tests {
                 ObstacleKind::LacksField,
                 ObstacleKind::InvalidLevel,
                 ObstacleKind::OutcomesDropped,
+                ObstacleKind::CancelledKeepsKey,
+                ObstacleKind::SnoozesFillKey,
             ] {
                 let obstacle = Obstacle {
                     key: format!("app:{name}").into(),
                     group: name.to_owned().into(),
                     id: base::EntryId::MIN,
+                    tenant: (kind == ObstacleKind::SnoozesFillKey).then(|| name.to_owned().into()),
                     kind,
                 };
-                let problem = of_obstacles(&obstacle, 1);
-                for format in [Format::FIRST, Format::NEWEST] {
+                let problem = of_obstacles(&obstacle, std::slice::from_ref(&obstacle));
+                for format in [Format::FIRST, Format::NEWEST]
+                    .into_iter()
+                    .filter(|it| problem.kind.is_for_peers(*it))
+                {
                     let cause = Problem::from(problem.for_peer(format)).cause;
                     assert_eq!(cause.to_string(), problem.cause.to_string());
                     let hidden = cause.text_for(|key| key.is_some_and(|it| it != obstacle.key));

@@ -142,7 +142,7 @@ impl Diagnoser {
             it.kind != ObstacleKind::LacksField || status.format.has(Feature::RulesV16)
         });
         let by_kind = obstacles.chunk_by(|one, next| one.kind == next.kind);
-        problems.extend(by_kind.map(|all| of_obstacles(&all[0], all.len())));
+        problems.extend(by_kind.map(|all| of_obstacles(&all[0], &all[1..])));
         problems.sort();
         let copies = self.keeper.copies();
         Diagnosis {
@@ -174,7 +174,7 @@ impl Diagnoser {
         let now = Stamp { now_ms: self.clock.median_ms() };
         let mut all = Vec::new();
         for group in self.groups.all_data() {
-            all.extend(group.replica.with(|data| data.state().obstacles(now)));
+            all.extend(group.replica.with(|data| data.obstacles(now)));
         }
         all.sort_by_key(|it| it.kind);
         all

@@ -34,7 +34,7 @@ pub static HELP: &[&str] = &[
     "SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
     "    Set the last delivered id of a group.",
     "SETPOLICY <key> <groupname> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]]",
-    "    [MAXDELIVER <count> DEADLETTER <key>] [PROTECT]",
+    "    [MAXDELIVER <count> DEADLETTER <key>] [PROTECT|NOPROTECT]",
     "    [ORDERBY <field>] [MAXPENDING <count>] [JITTER <percent>]",
     "    [FAIRBY <field> [PERKEY <count>]] [RATE <count> <ms>] [MAXBACKLOG <count>]",
     "    [PRIORITYBY <field>] [KEEPOUTCOMES <ms>]",

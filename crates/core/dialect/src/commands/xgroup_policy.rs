@@ -17,7 +17,7 @@ use crate::protocol::arguments::{Args, ids, integer, interval_end, interval_star
 use crate::protocol::error::SyntaxError;
 
 /// The syntax of each option of XGROUP SETPOLICY.
-const FORMS: [&str; 12] = [
+const FORMS: [&str; 13] = [
     "ACKWAIT <ms>",
     "BACKOFF <ms>[,<ms>...]",
     "MAXDELIVER <n> DEADLETTER <key>",
@@ -30,6 +30,7 @@ const FORMS: [&str; 12] = [
     "MAXBACKLOG <n>",
     "PRIORITYBY <field>",
     "KEEPOUTCOMES <ms>",
+    "NOPROTECT",
 ];
 
 /// How many of [`FORMS`] the errors of scripts list. A script can store such an error, so its text never changes.

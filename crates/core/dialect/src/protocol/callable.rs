@@ -4,7 +4,7 @@
 //! syntax, errors and replies are therefore part of the cluster's format, and so is this list.
 //! Nothing here may block, use keys that it doesn't name, or differ between replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use bytes::Bytes;
@@ -94,6 +94,18 @@ pub fn may_append(path: &str) -> bool {
     matches!(path, "xadd" | "xaddall" | "xschedule" | "xnack" | "copy" | "rename" | "renamenx")
 }
 
+/// The commands that acknowledge entries, or that remove entries, groups, elements or keys.
+const REMOVING: &str = "del delex getdel rename renamenx unlink xack xackdel xdel xdelex \
+    xgroup|delconsumer xgroup|destroy xgroup|setid xtrim xunschedule \
+    hdel lmove lpop lrem ltrim rpop rpoplpush spop srem zpopmax zpopmin zrem zremrangebylex \
+    zremrangebyrank zremrangebyscore";
+
+/// Whether the command `path` acknowledges or removes something.
+pub(crate) fn removes(path: &str) -> bool {
+    static PATHS: LazyLock<BTreeSet<&str>> = LazyLock::new(|| REMOVING.split(' ').collect());
+    PATHS.contains(path)
+}
+
 /// The commands that a compiled script names, and the edition (version) of scripts that it needs.
 pub struct Named {
     pub commands: Commands,
@@ -160,4 +172,16 @@ pub(crate) fn path_of(name: &[u8], first_argument: Option<&[u8]>) -> Option<Stri
 
 fn shown(path: &str) -> Echo {
     Echo::new(path.to_ascii_uppercase().replace('|', " ").as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scripts_can_call_each_removing_command() {
+        for path in REMOVING.split(' ') {
+            assert!(CALLABLE.get(path).is_some_and(|it| it.effect > Effect::Reads), "{path}");
+        }
+    }
 }

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use streams::collection::CollectionRefusal;
-use streams::error::{Refusal, StringRefusal, too_many_ids_text};
+use streams::error::{Refusal, StringRefusal, request_id_reused_text, too_many_ids_text};
 use streams::scripting::ScriptRefusal;
 
 use super::error::{DECIMAL_TOO_LARGE, Echo, READ_ONLY};
@@ -75,6 +75,16 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
             "ERR FAIRBY and ORDERBY exclude each other; FAIRBY <field> PERKEY 1 keeps the order"
         }
         Refusal::PriorityBesideOrder => "ERR PRIORITYBY and ORDERBY exclude each other",
+        Refusal::ProtectBesideNoProtect => "ERR PROTECT and NOPROTECT exclude each other",
+        Refusal::ScheduledDiffers => {
+            "ERR a different entry is scheduled under this name; add REPLACE to replace it"
+        }
+        Refusal::RequestIdReused { first_id, entries_count } => {
+            return Cow::Owned(format!(
+                "ERR {}",
+                request_id_reused_text(*first_id, *entries_count)
+            ));
+        }
         Refusal::TooManyCancelled => {
             "ERR the group remembers too many cancelled jobs; retry after its workers have read past them or settled them"
         }

@@ -155,7 +155,7 @@ static XGROUP: &[Row] = &[
             .with_syntax("<key> <group> [<start> <end>]")),
     row("REDRIVE", -6, At(2), OOM, Write(xgroup_policy::redrive),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1) for each id",
-            "Makes entries of a dead-letter stream pending again, for the groups that gave them up. ADDMISSING adds those anew that no longer exist; then all groups get them.")
+            "Makes entries of a dead-letter stream pending again, for the groups that gave them up. ADDMISSING adds those anew that no longer exist; the stream's other groups skip them.")
             .with_syntax("<dead-letter-key> [ADDMISSING] IDS <numids> <id> [<id> ...] | RANGE <start> <end>")),
     row("RESUME", 4, At(2), NONE, Write(xgroup_pause::resume),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1)", "Ends the pause of a group.")
@@ -166,7 +166,7 @@ static XGROUP: &[Row] = &[
     row("SETPOLICY", -4, At(2), OOM, Write(xgroup_policy::set),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1)",
             "Sets when a group delivers pending entries again, when it gives them up, and what holds deliveries back. Without options the group has no policy, as in Redis.")
-            .with_syntax("<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [[MAXDELIVER <n>] DEADLETTER <key>] [PROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>] [PRIORITYBY <field>] [KEEPOUTCOMES <ms>]")),
+            .with_syntax("<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [[MAXDELIVER <n>] DEADLETTER <key>] [PROTECT|NOPROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>] [PRIORITYBY <field>] [KEEPOUTCOMES <ms>]")),
     row("STATE", -5, At(2), BLOCKING, ReadStreams(xgroup_jobs::state),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's jobs",
             "Returns the state of a job: waiting, running, retrying, parked, done, dead, cancelled or unknown. In a group with KEEPOUTCOMES, it can block until the job has ended.")

@@ -71,7 +71,7 @@ pub enum Command {
 }
 
 /// Steps that run one after the other with nothing in between. If a watched key has changed, none
-/// runs. A refused step doesn't stop the others, unless it has met a limit.
+/// runs. A refused step doesn't stop the others, unless it has met a limit or its condition has failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transaction {
     /// Watched keys with the numbers that [`KeyCommand::Watch`] returned; `None` if the key didn't
@@ -111,6 +111,14 @@ impl Command {
 }
 
 impl Transaction {
+    /// The steps that are commands.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.steps.iter().filter_map(|step| match step {
+            Step::Command(command) => Some(command),
+            Step::Query(_) => None,
+        })
+    }
+
     /// Every key that the transaction watches or names.
     pub fn keys(&self) -> Vec<&Bytes> {
         let watched = self.watched.iter().map(|(key, _)| key);

@@ -56,6 +56,8 @@ pub struct Obstacle {
     pub group: Bytes,
     pub id: EntryId,
     pub kind: ObstacleKind,
+    /// For [`ObstacleKind::SnoozesFillKey`], the entry's value in the field of FAIRBY, or the beginning of a long one.
+    pub tenant: Option<Bytes>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,9 +65,14 @@ pub enum ObstacleKind {
     /// A worker has rejected the entry, and no dead-letter stream takes it. The entry still occupies its
     /// ORDERBY or PERKEY key, or its place under MAXPENDING.
     Rejected,
-    /// The entry is pending in a group with PROTECT, and is older than twice KEEP-MS. It keeps retention from
-    /// removing the entries after it.
+    /// This is the first job that the group has yet to finish, and the stream has grown to twice a limit of its
+    /// retention. The job keeps retention from removing the entries after it.
     HoldsRetention,
+    /// The job was cancelled while it ran. It keeps its key until its worker reports, and the group has no ACKWAIT that
+    /// would end the wait.
+    CancelledKeepsKey,
+    /// This blocked entry waits, because snoozed jobs take all places that PERKEY gives its tenant.
+    SnoozesFillKey,
     /// The group is at or near its limit of blocked entries, and this is the first blocked entry of its largest
     /// ORDERBY or FAIRBY key. At the limit, the group cannot reach later entries of other keys.
     FillsGroup,

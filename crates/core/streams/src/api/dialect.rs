@@ -25,6 +25,9 @@ pub trait Dialect: Sync {
         edition: Edition,
     ) -> Option<String>;
 
+    /// Whether the command with this path acknowledges or removes something.
+    fn removes(&self, path: &str) -> bool;
+
     /// The value that a script gets for a reply.
     fn value_of(&self, reply: &Reply<Entry>) -> Value;
 }

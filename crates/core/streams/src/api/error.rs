@@ -76,6 +76,13 @@ pub enum Refusal {
     FairBesideOrder,
     /// A policy has both PRIORITYBY and ORDERBY.
     PriorityBesideOrder,
+    /// A policy has both PROTECT and NOPROTECT.
+    ProtectBesideNoProtect,
+    /// The stream remembers the request id of an append from a request with other entries. That request has added
+    /// `entries_count` entries, from `first_id` on.
+    RequestIdReused { first_id: EntryId, entries_count: u64 },
+    /// XSCHEDULE without REPLACE: an entry with other fields, another time or another rule waits under the name.
+    ScheduledDiffers,
     /// A group remembers as many cancelled jobs as it may.
     TooManyCancelled,
     /// A policy patch would leave this option set without another option that it requires.
@@ -217,6 +224,9 @@ impl Refusal {
             | Self::NoPolicy
             | Self::FairBesideOrder
             | Self::PriorityBesideOrder
+            | Self::ProtectBesideNoProtect
+            | Self::RequestIdReused { .. }
+            | Self::ScheduledDiffers
             | Self::PolicyIncomplete(_)
             | Self::CronWithoutTime
             | Self::RedriveNeedsPolicy { .. }
@@ -227,6 +237,26 @@ impl Refusal {
             | Self::OutOfTurn
             | Self::Misplaced
             | Self::ShardSplit => false,
+        }
+    }
+
+    /// Whether an append or a scheduled entry was refused for its IFLAST, its request id or its name.
+    pub fn is_failed_condition(&self) -> bool {
+        matches!(
+            self,
+            Self::LastIdDiffers(_)
+                | Self::LastIdDiffersIn { .. }
+                | Self::PartlyRepeated
+                | Self::RequestIdReused { .. }
+                | Self::ScheduledDiffers
+        )
+    }
+
+    /// The refusal of an XADDMULTI whose append to the stream `key` has got this one.
+    pub(crate) fn in_stream(self, key: &Bytes) -> Self {
+        match self {
+            Self::LastIdDiffers(last_id) => Self::LastIdDiffersIn { key: key.clone(), last_id },
+            other => other,
         }
     }
 
@@ -303,5 +333,16 @@ pub fn too_many_ids_text(node: NodeId) -> String {
     format!(
         "node {node} is short of memory for the request ids of this stream; retry when older ids have \
          expired, or keep fewer with XCFGSET IDMP-MAXSIZE or the setting stream-idmp-maxsize"
+    )
+}
+
+/// The explanation of [`Refusal::RequestIdReused`] on every port.
+pub fn request_id_reused_text(first_id: EntryId, entries_count: u64) -> String {
+    let entries = match entries_count {
+        1 => format!("the entry {first_id}"),
+        count => format!("{count} entries from {first_id} on"),
+    };
+    format!(
+        "this request id has already appended {entries}, and this request differs; give it an id of its own"
     )
 }

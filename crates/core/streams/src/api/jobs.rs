@@ -3,7 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use super::limits::RESULT_BYTES_MAX;
+use super::limits::{RESULT_BYTES_MAX, WORKER_SILENT_MS_MAX};
 
 /// What a worker says that a job has produced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub enum WaitsFor {
     Resume,
     /// The end of this job, which has the same ORDERBY or FAIRBY key.
     Job(EntryId),
-    /// A first consumer of the group.
+    /// A worker: the group has no consumer, or none that still reads.
     Consumer,
     /// A delivery that RATE allows.
     Rate,
@@ -85,6 +85,12 @@ impl WaitsFor {
     }
 }
 
+/// Whether a consumer counts as gone. A group sees no connections, so this is judged by how long the consumer has been
+/// idle. One with pending entries counts as busy with them until the group's ACKWAIT is over.
+pub fn is_worker_gone(idle_ms: u64, has_pending: bool, ack_wait_ms: Option<u64>) -> bool {
+    idle_ms >= WORKER_SILENT_MS_MAX && !(has_pending && ack_wait_ms.is_none_or(|ms| idle_ms < ms))
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobState {
     Waiting(WaitsFor),
@@ -95,6 +101,12 @@ pub enum JobState {
     },
     /// The job was given back, has timed out or was redriven, and will be delivered again.
     Retrying {
+        deliveries: u64,
+        due_in_ms: u64,
+        reason: Bytes,
+    },
+    /// A retrying job whose worker has put it off. That delivery did not count.
+    Snoozed {
         deliveries: u64,
         due_in_ms: u64,
         reason: Bytes,
@@ -118,7 +130,7 @@ impl JobState {
         match self {
             Self::Waiting(_) => "waiting",
             Self::Running { .. } => "running",
-            Self::Retrying { .. } => "retrying",
+            Self::Retrying { .. } | Self::Snoozed { .. } => "retrying",
             Self::Parked { .. } => "parked",
             Self::Ended { end: End::Done(_), .. } => "done",
             Self::Ended { end: End::Dead { .. }, .. } => "dead",
@@ -132,12 +144,17 @@ impl JobState {
         !matches!(self, Self::Ended { .. } | Self::Unknown)
     }
 
+    pub(crate) fn is_cancelled(&self) -> bool {
+        matches!(self, Self::Ended { end: End::Cancelled { .. }, .. })
+    }
+
     /// The size of the state's result, reason or name.
     pub(crate) fn text_bytes(&self) -> usize {
         match self {
             Self::Waiting(_) | Self::Unknown => 0,
             Self::Running { consumer: text, .. }
             | Self::Retrying { reason: text, .. }
+            | Self::Snoozed { reason: text, .. }
             | Self::Parked { reason: text } => text.len(),
             Self::Ended { end, .. } => end.text().map_or(0, Bytes::len),
         }

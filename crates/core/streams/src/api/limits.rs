@@ -242,7 +242,12 @@ pub const EXPIRED_OUTCOMES_MAX: usize = 2000;
 /// A reply lists the state of no further job once its results and reasons have this many bytes.
 pub const JOB_STATES_BYTES: usize = 1 << 20;
 
-/// The most cancelled jobs that a group has yet to pass. Each takes some 20 bytes of memory.
+/// The most dead letters that a cancellation searches for that of its job, and the most bytes of their blocks: a few
+/// milliseconds of work.
+pub const CANCEL_LETTERS_MAX: u64 = 10_000;
+pub const CANCEL_LETTERS_BYTES_MAX: u64 = 4 << 20;
+
+/// The most cancelled jobs that a group has yet to pass. Each takes some 30 bytes of memory.
 pub const CANCELLED_AHEAD_MAX: usize = 1 << 20;
 
 /// The most cancelled jobs of a group that still run and keep their keys. The leader's upkeep examines them all.
@@ -388,3 +393,10 @@ pub const NUMBERED_IDS_MAX: usize = 250_000;
 
 /// The most streams of one XADDMULTI. Each may have to be loaded from the store while the shard waits.
 pub const MULTI_STREAMS_MAX: usize = 16;
+
+/// A consumer may count as gone once it has been idle for this time. A worker that waits for entries takes
+/// them much sooner.
+pub const WORKER_SILENT_MS_MAX: u64 = 5000;
+
+/// The most consumers that are examined to tell whether a group has a worker. Any further one might be a worker.
+pub const EXAMINED_CONSUMERS_MAX: usize = 10_000;

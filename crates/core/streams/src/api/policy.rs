@@ -5,6 +5,7 @@ use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use super::quotas::Rate;
+use super::rules::{Behaviour, Rules};
 
 mod options;
 mod patch;
@@ -55,6 +56,16 @@ impl Policy {
     /// letters.
     pub fn has_lone_dead_letter(&self) -> bool {
         self.dead_letter_stream.is_some() && self.deliveries_max.is_none()
+    }
+
+    /// Whether retention and idle time keep the unfinished jobs of a group with this policy. A group without a policy
+    /// is treated as one with the default policy.
+    pub fn protects(policy: Option<&Self>, rules: Rules) -> bool {
+        if rules.has(Behaviour::EveryGroupProtects) {
+            policy.is_none_or(|it| !it.no_protect)
+        } else {
+            policy.is_some_and(|it| it.protect)
+        }
     }
 
     /// The feature that the cluster's format must have for a command with this policy. `at_least` is

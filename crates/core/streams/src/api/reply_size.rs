@@ -228,6 +228,9 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         // Its names are not counted, and replicas of all versions must agree on a size.
         Refusal::RedriveNeedsPolicy { .. } => 0,
         Refusal::IdNotAbove
+        | Refusal::ProtectBesideNoProtect
+        | Refusal::RequestIdReused { .. }
+        | Refusal::ScheduledDiffers
         | Refusal::IdsExhausted
         | Refusal::NoKey
         | Refusal::GroupNeedsKey

@@ -21,6 +21,7 @@ pub enum Rules {
     V15,
     V16,
     V17,
+    V18,
 }
 
 /// Something that `apply` does differently from some version of the rules on.
@@ -142,6 +143,26 @@ pub enum Behaviour {
     LoneReadKeepsEntries,
     /// The leader's restriction can keep the outcomes of jobs from growing.
     OutcomeRestrictions,
+    /// Retention and idle time keep the unfinished jobs of every group without NOPROTECT. Under earlier rules they
+    /// keep only those of a group with PROTECT.
+    EveryGroupProtects,
+    /// If a redrive appends an entry anew, only the group of its dead letter gets it.
+    RedriveForOneGroup,
+    /// A request id that comes again with other entries is refused.
+    ComparedRequests,
+    /// A scheduled entry is refused if a different one waits under its name.
+    ComparedSchedules,
+    /// A transaction is refused as a whole if the condition of one of its appends fails.
+    ConditionsAbort,
+    /// A script that acknowledges or removes something gets a savepoint at its start.
+    RemovingScriptsSave,
+    /// A cancelled job holds up no read and no NOOVERLAP, and a claim frees its key. Only a seek back to before the
+    /// job reopens it. Cancelling a dead job deletes its dead letter.
+    CancelledMeansEnded,
+    /// A job that is reopened loses its outcome.
+    ReopeningVoidsOutcome,
+    /// The state of a job says that it is snoozed, or that no worker is connected.
+    DetailedStates,
 }
 
 impl Behaviour {
@@ -198,13 +219,22 @@ impl Behaviour {
             | Self::LoneReadKeepsEntries
             | Self::UniformAppendCosts => Rules::V16,
             Self::OutcomeRestrictions => Rules::V17,
+            Self::EveryGroupProtects
+            | Self::RedriveForOneGroup
+            | Self::ComparedRequests
+            | Self::ComparedSchedules
+            | Self::ConditionsAbort
+            | Self::RemovingScriptsSave
+            | Self::CancelledMeansEnded
+            | Self::ReopeningVoidsOutcome
+            | Self::DetailedStates => Rules::V18,
         }
     }
 }
 
 impl Rules {
     /// All versions, in the order of the numbers by which they are encoded.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::V1,
         Self::V10,
         Self::V11,
@@ -214,6 +244,7 @@ impl Rules {
         Self::V15,
         Self::V16,
         Self::V17,
+        Self::V18,
     ];
 
     /// The rules of [`Format::NEWEST`].
@@ -241,6 +272,7 @@ impl Rules {
             Self::V15 => Feature::RulesV15,
             Self::V16 => Feature::RulesV16,
             Self::V17 => Feature::RulesV17,
+            Self::V18 => Feature::RulesV18,
         }
     }
 
@@ -257,6 +289,7 @@ impl Rules {
             Self::V15 => "lean",
             Self::V16 => "bounded",
             Self::V17 => "accountable",
+            Self::V18 => "protective",
         })
     }
 }

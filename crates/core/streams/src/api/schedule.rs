@@ -124,7 +124,8 @@ impl When {
 pub enum Naming {
     /// The shard generates a name.
     Made,
-    /// NAME: an entry that is scheduled under this name stays, and the new one is dropped.
+    /// NAME: an entry that is scheduled under this name stays. The new one is dropped if it is the same, and
+    /// refused otherwise.
     Given(Bytes),
     /// NAME with REPLACE: the new entry takes the place of one with this name.
     Replacing(Bytes),

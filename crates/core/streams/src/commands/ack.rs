@@ -4,12 +4,12 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::activity::Activity;
-use crate::api::jobs::{End, JobResult};
+use crate::api::jobs::JobResult;
 use crate::api::reply::Reply;
+use crate::data::groups::ending::{Effects, Ending};
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
-use super::outcomes::Ends;
 
 impl ApplyContext<'_> {
     pub(super) fn ack(
@@ -24,21 +24,18 @@ impl ApplyContext<'_> {
         let Some(group) = stream.and_then(|stream| stream.group_mut(name)) else {
             return Ok(Reply::Count(0));
         };
-        let mut may_deliver_more = false;
-        let mut acked = 0;
-        let mut ends = Ends::of(group);
+        let mut effects = Effects::default();
         for id in ids {
-            may_deliver_more |=
-                group.note_settlement(rules, *id, self.now_ms) | group.end_cancelled_run(*id);
-            if group.drop_pending(*id) {
-                acked += 1;
-                ends.add(*id, End::Done(result.clone()));
-            }
+            group.end_job(
+                rules,
+                self.now_ms,
+                *id,
+                Ending::Acknowledged(result.clone()),
+                &mut effects,
+            );
         }
-        if may_deliver_more || acked > 0 && group.waits_for_pending() {
-            self.wake_readers(key, name);
-        }
-        self.record(key, name, ends)?;
+        let acked = effects.ended_count;
+        self.carry_out(key, name, effects)?;
         self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * acked);
         self.count(key, name, Activity::of_acknowledgements(acked));
         Ok(Reply::Count(acked as u64))

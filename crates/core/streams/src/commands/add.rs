@@ -1,14 +1,13 @@
 //! XADD. It chooses the id from the shard clock and the stream's last id.
 
-use crate::api::command::{Add, AddId, Producer};
+use crate::api::command::{Add, AddId};
 use crate::api::error::Refusal;
 use crate::api::event::Event;
-use crate::api::id::StreamNumber;
 use crate::api::reply::Reply;
+use crate::data::idempotence::request::Request;
 use crate::shard::dirty;
 use base::EntryId;
 
-use super::add_all::other_form;
 use super::context::{ApplyContext, Outcome};
 
 impl ApplyContext<'_> {
@@ -27,7 +26,7 @@ impl ApplyContext<'_> {
         if last_id == expected {
             return self.add(add);
         }
-        match self.added_before(add) {
+        match self.added_before(&add.key, add.request())? {
             Some(id) => Ok(Reply::Added(id)),
             None => Err(Refusal::LastIdDiffers(last_id).into()),
         }
@@ -38,22 +37,26 @@ impl ApplyContext<'_> {
         self.state.find_stream(key).map_or(EntryId::MIN, |stream| stream.meta.last_id)
     }
 
-    /// The id of the entry that this XADD's producer has already added under the same IDMP id, if any.
-    pub(super) fn added_before(&mut self, add: &Add) -> Option<EntryId> {
-        let number = self.state.find_stream_mut(&add.key)?.number;
-        self.find_duplicate(number, add.producer.as_ref()?)
-    }
-
-    fn find_duplicate(&mut self, stream: StreamNumber, producer: &Producer) -> Option<EntryId> {
-        let rules = self.state.rules;
-        self.state.change_ids(stream, |ids| {
-            ids.find_duplicate(producer)
-                .or_else(|| ids.find_duplicate(&other_form(producer, rules)?))
-        })
+    /// The id of the first entry that the same request has added before, if any.
+    pub(super) fn added_before(
+        &mut self,
+        key: &[u8],
+        request: Option<Request<'_>>,
+    ) -> Result<Option<EntryId>, Refusal> {
+        // This marks the stream as changed even without a request id, and released rules count that as a cost.
+        let stream = self.state.find_stream_mut(key);
+        let Some((stream, request)) = stream.zip(request) else { return Ok(None) };
+        let number = stream.number;
+        self.state.change_ids(number, |ids| ids.find_duplicate(request))
     }
 
     /// Appends an entry, whatever its IFLAST and its producer's `follows` say.
     pub(super) fn add(&mut self, add: &Add) -> Outcome {
+        self.add_for(add, add.request())
+    }
+
+    /// As [`Self::add`], for an entry that may be the first of several in `request`.
+    pub(super) fn add_for(&mut self, add: &Add, request: Option<Request<'_>>) -> Outcome {
         let settings = self.state.settings;
         let rules = self.state.rules;
         // Looks for a stub only after a miss, so that a stream in memory costs one lookup.
@@ -67,7 +70,7 @@ impl ApplyContext<'_> {
             && let Err(stop) = self.check_trim(&add.key, trim, 1)
         {
             // A repeated request trims nothing.
-            return self.added_before(add).map(Reply::Added).ok_or(stop);
+            return self.added_before(&add.key, request)?.map(Reply::Added).ok_or(stop);
         }
         let number = match number {
             Some(number) => number,
@@ -78,11 +81,13 @@ impl ApplyContext<'_> {
                 self.state.add_stream(&add.key)
             }
         };
-        if let Some(id) = add.producer.as_ref().and_then(|it| self.find_duplicate(number, it)) {
+        if let Some(request) = request
+            && let Some(id) = self.state.change_ids(number, |ids| ids.find_duplicate(request))?
+        {
             return Ok(Reply::Added(id));
         }
         let stream = self.state.numbered_mut(number).ok_or(Refusal::WrongType)?;
-        if add.producer.as_ref().is_some_and(|it| stream.idempotence.is_overtaken(it)) {
+        if request.is_some_and(|it| stream.idempotence.is_overtaken(it.producer)) {
             return Err(Refusal::Overtaken.into());
         }
         let id = next_id(stream.meta.last_id, self.now_ms, add.id)?;
@@ -91,11 +96,9 @@ impl ApplyContext<'_> {
             Some((trim, trimming)) => stream.trim(self.blocks, &trim, trimming)?,
             None => 0,
         };
-        if let Some(producer) = &add.producer {
-            self.state.change_ids(number, |ids| ids.remember(producer, id));
-            self.state.note_dirty_bytes(
-                dirty::PRODUCER_ID_BYTES + producer.name.len() + producer.id.len(),
-            );
+        if let Some(request) = request {
+            let id_bytes = self.state.change_ids(number, |ids| ids.remember(request, id));
+            self.state.note_dirty_bytes(dirty::PRODUCER_ID_BYTES + id_bytes);
         }
         self.events.push(Event::Added { key: add.key.clone(), id });
         if trimmed > 0 {

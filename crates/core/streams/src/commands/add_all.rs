@@ -2,12 +2,10 @@
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
-use bytes::Bytes;
 
-use crate::api::command::{Add, AddAll, AddId, AddMulti, Producer};
-use crate::api::error::Refusal;
+use crate::api::command::{Add, AddAll, AddId, AddMulti};
+use crate::api::error::{Refusal, Stop};
 use crate::api::reply::Reply;
-use crate::api::rules::{Behaviour, Rules};
 
 use super::add::next_id;
 use super::context::{ApplyContext, Outcome};
@@ -22,7 +20,7 @@ impl ApplyContext<'_> {
             all.singles().skip(1).try_for_each(|add| self.add(&add).map(drop))?;
         }
         let ids = self.new_ids(all)?;
-        all.singles().try_for_each(|add| self.add(&add).map(drop))?;
+        self.add_entries(all)?;
         Ok(Reply::Ids(ids))
     }
 
@@ -36,21 +34,25 @@ impl ApplyContext<'_> {
         }
         let mut ids = Vec::new();
         for all in multi.appends() {
-            ids.extend(self.new_ids(all).map_err(|refusal| match refusal {
-                Refusal::LastIdDiffers(last_id) => {
-                    Refusal::LastIdDiffersIn { key: all.key.clone(), last_id }
-                }
-                other => other,
-            })?);
+            ids.extend(self.new_ids(all).map_err(|refusal| refusal.in_stream(&all.key))?);
         }
-        multi.appends().flat_map(AddAll::singles).try_for_each(|add| self.add(&add).map(drop))?;
+        multi.appends().try_for_each(|all| self.add_entries(all))?;
         Ok(Reply::Ids(ids))
+    }
+
+    fn add_entries(&mut self, all: &AddAll) -> Result<(), Stop> {
+        let mut request = all.request();
+        all.singles().try_for_each(|add| self.add_for(&add, request.take()).map(drop))
     }
 
     /// The ids that the same request has got before. They are consecutive, so the stream remembers only the first.
     fn earlier_ids(&mut self, all: &AddAll) -> Result<Option<Vec<EntryId>>, Refusal> {
-        let Some(first) = all.singles().next() else { return Ok(Some(Vec::new())) };
-        self.added_before(&first).map(|id| consecutive(id, all.entries.len())).transpose()
+        if all.entries.is_empty() {
+            return Ok(Some(Vec::new()));
+        }
+        self.added_before(&all.key, all.request())?
+            .map(|id| consecutive(id, all.entries.len()))
+            .transpose()
     }
 
     /// The ids that the entries will get, if their condition holds.
@@ -64,35 +66,14 @@ impl ApplyContext<'_> {
 }
 
 impl AddAll {
-    /// One append for each entry. The first has the request id.
+    /// One append for each entry, without the request id.
     fn singles(&self) -> impl Iterator<Item = Add> {
-        let mut producer = self.producer.as_ref().map(|it| for_count(it, self.entries.len()));
-        self.entries.iter().map(move |fields| Add {
+        self.entries.iter().map(|fields| Add {
             key: self.key.clone(),
             fields: fields.clone(),
-            producer: producer.take(),
             ..Add::default()
         })
     }
-}
-
-/// The producer with `count`, the number of entries, appended to its request id. The same id with
-/// another number of entries is thus a new request: as a duplicate, it would get the wrong entry ids.
-pub(super) fn for_count(producer: &Producer, count: usize) -> Producer {
-    let id = [&producer.id[..], format!("\0{count}").as_bytes()].concat();
-    Producer { id: Bytes::from(id), ..producer.clone() }
-}
-
-/// The form in which XADD would have stored the id of an XADDALL with one entry, and the other way round. A numbered
-/// id has only one form.
-pub(super) fn other_form(producer: &Producer, rules: Rules) -> Option<Producer> {
-    if producer.answered.is_some() || !rules.has(Behaviour::SharedSingleIds) {
-        return None;
-    }
-    Some(match &producer.id[..] {
-        [plain @ .., 0, b'1'] => Producer { id: producer.id.slice_ref(plain), ..producer.clone() },
-        _ => for_count(producer, 1),
-    })
 }
 
 fn consecutive(first: EntryId, count: usize) -> Result<Vec<EntryId>, Refusal> {

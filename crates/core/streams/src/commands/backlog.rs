@@ -7,15 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::{Command, ScheduleCommand, SettlementCommand, Stamp};
+use crate::api::command::{Command, SettlementCommand, Stamp};
 use crate::api::error::Refusal;
-use crate::api::schedule::{Naming, Schedule};
 use crate::api::scripting::Effect;
-use crate::data::stream::Stream;
 use crate::shard::state::State;
-
-use super::add_all::{for_count, other_form};
-use super::schedule::request;
 
 /// The pending entries that a transaction acknowledges, by stream and group.
 type Acknowledged<'a> = BTreeMap<(&'a Bytes, &'a Bytes), BTreeSet<EntryId>>;
@@ -80,25 +75,5 @@ impl State {
             }
         }
         all
-    }
-
-    pub(super) fn is_repeated(&self, stream: &Stream, append: &Command, now_ms: u64) -> bool {
-        let producer = match append {
-            Command::Add(add) => add.producer.clone(),
-            Command::AddAll(all) => {
-                all.producer.as_ref().map(|it| for_count(it, all.entries.len()))
-            }
-            Command::Schedule(ScheduleCommand::Add(Schedule {
-                naming: Naming::Request(name),
-                ..
-            })) => Some(request(name)),
-            _ => None,
-        };
-        let window = stream.idempotence.window(&self.settings);
-        let other = producer.as_ref().and_then(|it| other_form(it, self.rules));
-        producer
-            .into_iter()
-            .chain(other)
-            .any(|it| stream.idempotence.find(&it, window, now_ms).is_some())
     }
 }

@@ -37,6 +37,9 @@ impl ApplyContext<'_> {
         let taken = self.with_group(&claim.key, &claim.group, &claim.consumer, |claimer| {
             claimer.claim(claim, budget)
         })?;
+        if claim.force {
+            self.remove_outcomes(&claim.key, &claim.group, &taken)?;
+        }
         let Some(stream) = self.state.stream(&claim.key)? else { return Ok(Reply::Nil) };
         if claim.just_id {
             return Ok(Reply::Ids(taken));
@@ -182,6 +185,14 @@ impl Claimer<'_> {
         let mut taken = Vec::new();
         let mut named = BTreeSet::new();
         for id in &claim.ids {
+            if self.rules.has(Behaviour::CancelledMeansEnded)
+                && self
+                    .group
+                    .cancelled_run(*id)
+                    .is_some_and(|run| run.is_idle_for(claim.min_idle_ms, now))
+            {
+                self.group.end_cancelled_run(*id);
+            }
             let before = self.group.pending.get(id).copied();
             if before.is_none() && !claim.force {
                 continue;
@@ -211,6 +222,7 @@ impl Claimer<'_> {
     }
 
     fn auto_claim(&mut self, claim: &AutoClaim) -> Result<Found, Fault> {
+        self.group.claim_cancelled_runs(self.rules, self.now_ms, claim.min_idle_ms);
         let mut found = Found::default();
         let mut count = claim.count.clamp(1, READ_ENTRIES_MAX);
         if !claim.just_id {

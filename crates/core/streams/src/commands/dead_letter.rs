@@ -8,18 +8,17 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::command::Add;
 use crate::api::error::{Fault, Stop};
-use crate::api::jobs::End;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
 use crate::api::texts::Texts;
 use crate::data::blocks::block::Blocks;
+use crate::data::groups::ending::{Effects, Ending};
 use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
 
 use super::context::ApplyContext;
 use super::letter_metadata::NewMetadata;
-use super::outcomes::Ends;
 
 /// Why a group gave up an entry and made it a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,9 +70,9 @@ impl ApplyContext<'_> {
         name: &Bytes,
         given_up: &[GivenUp],
     ) -> Result<usize, Fault> {
-        let mut moved = 0;
-        let mut may_deliver_more = false;
-        let mut ends = None;
+        let Self { now_ms, .. } = *self;
+        let rules = self.state.rules;
+        let mut effects = Effects::default();
         for entry in given_up {
             let Some(stream) = self.state.find_stream(key) else { break };
             let Some(group) = stream.groups.get(name) else { break };
@@ -112,18 +111,14 @@ impl ApplyContext<'_> {
                 if letter.is_some() {
                     group.meta.change().last_dead_letter = letter;
                 }
-                group.note_time_out(entry.id);
-                moved += usize::from(group.drop_pending(entry.id));
-                may_deliver_more = group.waits_for_pending();
-                if !is_planted(Bug::OutcomeMissing) {
-                    ends.get_or_insert_with(|| Ends::of(group)).add(entry.id, End::Dead { reason });
-                }
+                group.end_job(rules, now_ms, entry.id, Ending::GivenUp { reason }, &mut effects);
             }
         }
-        if may_deliver_more {
-            self.wake_readers(key, name);
+        if is_planted(Bug::OutcomeMissing) {
+            effects.outcomes.clear();
         }
-        self.record(key, name, ends.unwrap_or_default())?;
+        let moved = effects.ended_count;
+        self.carry_out(key, name, effects)?;
         self.count(key, name, Activity::of_dead_letters(moved));
         Ok(moved)
     }

@@ -124,20 +124,27 @@ impl Stream {
             return Ok(false);
         }
         let newest = self.last_live_id();
-        // A pause whose time is over counts until the upkeep removes it, and restarts the idle time.
-        let waits =
-            |group: &Group| group.meta.paused_until_ms.is_some() && group.meta.last_id < newest;
-        if rules.has(Behaviour::PauseDelaysIdleness) && self.groups.values().any(waits) {
-            return Ok(true);
-        }
-        let holds_back = |group: &Group| group.has_bounds() && group.meta.last_id < newest;
-        if rules.has(Behaviour::BoundsDelayIdleness) && self.groups.values().any(holds_back) {
-            return Ok(true);
-        }
-        if self.protected_from() <= newest {
-            return Ok(true);
-        }
-        let fields = self.fields(blocks, newest)?;
-        Ok(fields.is_some_and(|fields| DeadLetterMetadata::of(&fields).is_some()))
+        let is_held_back = |group: &Group| {
+            // A pause whose time is over counts until the upkeep removes it, and restarts the idle time.
+            group.meta.paused_until_ms.is_some() && rules.has(Behaviour::PauseDelaysIdleness)
+                || group.has_bounds() && rules.has(Behaviour::BoundsDelayIdleness)
+        };
+        // A group that protects its jobs is judged below, where its cancelled jobs don't count.
+        let waits = |group: &Group| {
+            !group.protects(rules) && is_held_back(group) && group.meta.last_id < newest
+        };
+        Ok(self.groups.values().any(waits)
+            || self.is_protected_up_to(blocks, rules, newest)?
+            || self.newest_dead_letter(blocks)?.is_some())
+    }
+
+    /// The metadata of the newest entry, if that is a dead letter.
+    pub(crate) fn newest_dead_letter(
+        &self,
+        blocks: &dyn Blocks,
+    ) -> Result<Option<DeadLetterMetadata>, Fault> {
+        Ok(self
+            .fields(blocks, self.last_live_id())?
+            .and_then(|fields| DeadLetterMetadata::of(&fields)))
     }
 }

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token, cut_reason};
 use crate::api::error::{Refusal, Stop};
-use crate::api::jobs::End;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::{Behaviour, Rules};
+use crate::data::groups::ending::{Effects, Ending};
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::ReadBudget;
@@ -21,7 +21,6 @@ use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::{Cause, GivenUp};
-use super::outcomes::Ends;
 use super::read_group::Portion;
 
 impl ApplyContext<'_> {
@@ -68,23 +67,15 @@ impl ApplyContext<'_> {
         let rules = self.state.rules;
         let mut group = self.group_of_key(key, name)?;
         let mut results = Vec::with_capacity(settlements.len());
-        let mut may_deliver_more = false;
-        let mut acked = 0;
+        let mut effects = Effects::default();
         let mut reasons_bytes = 0;
-        let mut ends = Ends::of(group);
         for (token, action) in settlements {
             let Some(pending) = group.delivery(*token) else {
-                may_deliver_more |= group.settle_cancelled(*token, action, now_ms);
+                effects.wakes_readers |= group.settle_cancelled(*token, action, now_ms);
                 results.push(Settled::NotYours);
                 continue;
             };
-            may_deliver_more |= group.note_settlement(rules, token.id, now_ms);
-            if let (Action::Extend, Some(owner)) = (action, pending.owner())
-                && rules.has(Behaviour::ExtensionSeesConsumer)
-            {
-                group.see(owner, now_ms);
-            }
-            let mut result = group.settle(rules, token.id, pending, action, now_ms);
+            let mut result = group.settle(rules, now_ms, token.id, pending, action, &mut effects);
             let deliveries = pending.deliveries();
             let reason = action.reason().cloned().unwrap_or_default();
             // Before rules V13, the reason of a rejection was only for its dead letter.
@@ -104,18 +95,10 @@ impl ApplyContext<'_> {
                     self.reject(key, name, GivenUp { id: token.id, deliveries, cause, reason })?;
                 group = self.group_of_key(key, name)?;
             }
-            may_deliver_more |= matches!(action, Action::Retry { .. } | Action::Release { .. });
-            if let Some(of_job) = action.result() {
-                acked += 1;
-                ends.add(token.id, End::Done(of_job));
-            }
             results.push(result);
         }
-        let has_freed = acked > 0 && group.waits_for_pending();
-        if may_deliver_more || has_freed {
-            self.wake_readers(key, name);
-        }
-        self.record(key, name, ends)?;
+        let acked = effects.ended_count;
+        self.carry_out(key, name, effects)?;
         self.count(key, name, Activity::of_acknowledgements(acked));
         self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * settlements.len() + reasons_bytes);
         Ok(Reply::Settled(results))
@@ -154,17 +137,33 @@ impl Group {
     fn settle(
         &mut self,
         rules: Rules,
+        now_ms: u64,
         id: EntryId,
         pending: Pending,
         action: &Action,
-        now_ms: u64,
+        effects: &mut Effects,
     ) -> Settled {
+        if action.result().is_none() {
+            let gives_back = matches!(action, Action::Retry { .. } | Action::Release { .. });
+            effects.wakes_readers |= self.note_settlement(rules, id, now_ms) | gives_back;
+        }
         let (deliveries, delay_ms) = match action {
             Action::Ack | Action::Complete(_) => {
-                self.drop_pending(id);
+                self.end_job(
+                    rules,
+                    now_ms,
+                    id,
+                    Ending::Acknowledged(action.result().unwrap_or_default()),
+                    effects,
+                );
                 return Settled::Done;
             }
             Action::Extend => {
+                if let Some(owner) =
+                    pending.owner().filter(|_| rules.has(Behaviour::ExtensionSeesConsumer))
+                {
+                    self.see(owner, now_ms);
+                }
                 self.set_pending(id, pending.extended(now_ms));
                 return Settled::Done;
             }

@@ -120,7 +120,9 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
         let Some(group) = view.group(key, &read.group) else { return false };
         let Some(consumer) = group.consumer_number(&read.consumer) else { return true };
         let ReadFrom::History(after) = from else { return false };
-        !group.is_held(view.now_ms()) && history(group, consumer, *after).next().is_some()
+        let cancelled = group.cancelled_runs_in_history(view.rules(), consumer, *after);
+        !group.is_held(view.now_ms())
+            && history(group, consumer, *after).chain(cancelled).next().is_some()
     };
     Ok(ready_ms(view, read).is_some_and(|at_ms| at_ms <= view.now_ms())
         || read.streams.iter().any(has_other_effect))

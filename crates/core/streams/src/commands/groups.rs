@@ -60,14 +60,15 @@ impl ApplyContext<'_> {
         if skips_blocked && (start == GroupStart::Last || last_id > group.meta.last_id) {
             group.skip_blocked();
         }
-        if last_id <= group.meta.last_id
-            && let Some(cancelled) = &mut group.cancelled
-        {
-            // A seek back, or to the present position, asks for all later entries. That reopens the cancelled ones.
-            cancelled.forget_within(&(last_id..=EntryId::MAX));
+        let before = group.meta.last_id;
+        if last_id <= before && !rules.has(Behaviour::CancelledMeansEnded) {
+            group.forget_cancelled_within(&(last_id..=EntryId::MAX));
         }
         group.move_to(last_id);
         group.meta.change().entries_read = entries_read.map(|read| read.min(added));
+        if rules.has(Behaviour::ReopeningVoidsOutcome) {
+            stream.note_reopened_up_to(name, before);
+        }
         stream.recount_ahead(self.blocks, name)?;
         self.events.push(Event::GroupMoved { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)

@@ -3,7 +3,7 @@
 
 use crate::api::command::{Nack, NackMode};
 use crate::api::delivery::cut_reason;
-use crate::api::error::{Fault, Refusal};
+use crate::api::error::Refusal;
 use crate::api::limits::DELIVERIES_MAX;
 use crate::api::reply::Reply;
 use crate::shard::dirty;
@@ -29,14 +29,16 @@ impl ApplyContext<'_> {
         let mut released = 0;
         let mut given_up = Vec::new();
         let mut frees_key = false;
+        let mut forced = Vec::new();
         for id in &nack.ids {
             frees_key |= group.end_cancelled_run(*id);
-            let before = group.pending.get(id).map(|pending| pending.deliveries());
-            let forced = || -> Result<Option<u64>, Fault> {
-                Ok((nack.force && stream.contains(blocks, *id)?).then_some(0))
-            };
-            let Some(before) = before.map_or_else(forced, |before| Ok(Some(before)))? else {
-                continue;
+            let before = match group.pending.get(id) {
+                Some(pending) => pending.deliveries(),
+                None if nack.force && stream.contains(blocks, *id)? => {
+                    forced.push(*id);
+                    0
+                }
+                None => continue,
             };
             let counted = match nack.mode {
                 NackMode::Silent => before.saturating_sub(1),
@@ -71,6 +73,7 @@ impl ApplyContext<'_> {
             released += 1;
         }
         stream.put_group(&nack.group, group);
+        self.remove_outcomes(&nack.key, &nack.group, &forced)?;
         self.give_up(&nack.key, &nack.group, &given_up)?;
         if released > 0 || frees_key {
             self.wake_readers(&nack.key, &nack.group);

@@ -1,5 +1,5 @@
-//! Records how jobs have ended, in the groups that have KEEPOUTCOMES, and removes the outcomes that have expired.
-//! Recording never refuses a command.
+//! Carries out the effects of jobs that have ended: wakes readers, and records outcomes in the groups that have
+//! KEEPOUTCOMES. Removes the outcomes that have expired, or whose jobs were reopened. Nothing here refuses a command.
 
 use std::collections::BTreeMap;
 
@@ -13,27 +13,24 @@ use crate::api::error::Fault;
 use crate::api::jobs::{End, JobResult};
 use crate::api::limits::{EXPIRED_OUTCOMES_MAX, OUTCOME_INLINE_BYTES_MAX, OUTCOMES_MAX};
 use crate::api::reply::Reply;
+use crate::api::rules::Behaviour;
+use crate::data::groups::ending::Effects;
 use crate::data::groups::group::Group;
 use crate::data::timetable::outcome::ListNumber;
 use crate::data::timetable::outcomes::Ended;
 
-/// Collects the jobs that a command ends in one group. It stays empty unless the group keeps outcomes.
-#[derive(Default)]
-pub(super) struct Ends {
-    /// The group's list, and its KEEPOUTCOMES.
-    kept: Option<(ListNumber, u64)>,
+/// The outcomes that one command adds to the list of one group.
+struct Ends {
+    list: ListNumber,
+    /// The group's KEEPOUTCOMES.
+    keep_ms: u64,
     by_job: BTreeMap<EntryId, End>,
 }
 
 impl Ends {
-    pub(super) fn of(group: &Group) -> Self {
-        Self { kept: group.meta.outcomes.zip(group.keep_outcomes_ms()), by_job: BTreeMap::new() }
-    }
-
-    pub(super) fn add(&mut self, id: EntryId, end: End) {
-        if self.kept.is_some() {
-            self.by_job.insert(id, end);
-        }
+    /// `None` if the group keeps no outcomes.
+    fn of(group: &Group, by_job: BTreeMap<EntryId, End>) -> Option<Self> {
+        Some(Self { list: group.meta.outcomes?, keep_ms: group.keep_outcomes_ms()?, by_job })
     }
 
     /// Drops the results, and cuts the reasons, that would need parts of their own. Returns whether there were any.
@@ -51,15 +48,59 @@ impl Ends {
 }
 
 impl ApplyContext<'_> {
-    pub(super) fn record(
+    /// Carries out the effects of the jobs that a command has ended in a group.
+    pub(super) fn carry_out(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        effects: Effects,
+    ) -> Result<(), Fault> {
+        if effects.wakes_readers {
+            self.wake_readers(key, name);
+        }
+        let Some(&last) = effects.outcomes.keys().next_back() else { return Ok(()) };
+        let ends = self.find_group(key, name).and_then(|group| Ends::of(group, effects.outcomes));
+        ends.map_or(Ok(()), |ends| self.record(key, name, ends, last))
+    }
+
+    /// Removes the outcomes of jobs that a redrive or FORCE has reopened. Otherwise such a job would show its earlier
+    /// end again if a trim took it from the group.
+    pub(super) fn remove_outcomes(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        reopened: &[EntryId],
+    ) -> Result<(), Fault> {
+        if reopened.is_empty() || !self.state.rules.has(Behaviour::ReopeningVoidsOutcome) {
+            return Ok(());
+        }
+        let Some(list) = self.find_group(key, name).and_then(|group| group.meta.outcomes) else {
+            return Ok(());
+        };
+        self.state.running.handled_items += reopened.len() as u64;
+        self.change_timetable(key, |timetable, blocks| {
+            timetable.outcomes.remove(
+                &mut timetable.parts,
+                blocks,
+                list,
+                &reopened.iter().copied().collect(),
+            )
+        })
+    }
+
+    pub(super) fn find_group(&self, key: &[u8], name: &[u8]) -> Option<&Group> {
+        self.state.find_stream(key)?.groups.get(name)
+    }
+
+    /// `last` is the job that a warning names.
+    fn record(
         &mut self,
         key: &Bytes,
         name: &Bytes,
         mut ends: Ends,
+        last: EntryId,
     ) -> Result<(), Fault> {
-        let Some(((list, keep_ms), &last)) = ends.kept.zip(ends.by_job.keys().next_back()) else {
-            return Ok(());
-        };
+        let Ends { list, keep_ms, .. } = ends;
         let now_ms = self.now_ms;
         let may_grow = self.state.running.restriction.as_ref().is_none_or(|it| it.admits_outcomes);
         let mut has_dropped = !may_grow && ends.shorten();

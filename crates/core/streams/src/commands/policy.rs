@@ -150,6 +150,9 @@ impl Policy {
         if self.order_by.is_some() && self.priority_by.is_some() {
             return Err(Refusal::PriorityBesideOrder);
         }
+        if self.protect && self.no_protect {
+            return Err(Refusal::ProtectBesideNoProtect);
+        }
         if self.key_field().is_some_and(|field| field.len() > ORDER_FIELD_BYTES_MAX) {
             return Err(Refusal::NameTooLong);
         }

@@ -14,7 +14,6 @@ use crate::api::activity::Activity;
 use crate::api::command::{ReadFrom, ReadGroup};
 use crate::api::error::{Fault, Stop};
 use crate::api::event::Event;
-use crate::api::jobs::End;
 use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
 use crate::api::restriction::Intake;
 use crate::api::rules::{Behaviour, Rules};
@@ -32,7 +31,6 @@ use crate::shard::dirty;
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::GivenUp;
 use super::delivery_preview::{check_groups, stream_with_last};
-use super::outcomes::Ends;
 
 /// An entry to deliver, and with CLAIM its previous delivery.
 type Delivered = (EntryId, Option<PreviousDelivery>);
@@ -96,12 +94,8 @@ impl ApplyContext<'_> {
     ) -> Result<Portion, Stop> {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
-        let intake = self
-            .state
-            .running
-            .restriction
-            .as_ref()
-            .map_or(Intake::UNLIMITED, |it| it.intake_of(key));
+        let restriction = self.state.running.restriction.as_ref();
+        let intake = restriction.map_or(Intake::UNLIMITED, |it| it.intake_of(key));
         let Some(stream) = self.state.stream_mut(key)? else { return Ok(Portion::default()) };
         let Some(mut group) = stream.take_group(&read.group) else { return Ok(Portion::default()) };
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
@@ -127,23 +121,22 @@ impl ApplyContext<'_> {
         let entries = match from {
             _ if reader.group.is_held(now_ms) => Vec::new(),
             ReadFrom::New => reader.deliver_new(read)?,
-            ReadFrom::History(after) => reader.deliver_history(read, after)?,
+            ReadFrom::History(after) => {
+                reader.end_own_cancelled_runs(after);
+                reader.deliver_history(read, after)?
+            }
         };
         let ReadingConsumer { exhausted, has_last, redelivered, keys_read, intake, .. } = reader;
         let uncounted = if is_planted(Bug::RateIgnoresRetries) { redelivered } else { 0 };
         group.charge_rate(now_ms, entries.len() - uncounted);
-        // The read may have dropped a pending entry, which frees its key and its room.
-        let may_deliver_more = group.waits_for_pending();
-        let ends = ends_by_no_ack(&group, read, from, &entries);
+        let handed_out = if read.no_ack && from == ReadFrom::New { &entries[..] } else { &[] };
+        let effects = group.end_read(rules, now_ms, handed_out.iter().map(|(id, _)| *id));
         stream.put_group(&read.group, group);
-        self.record(key, &read.group, ends)?;
+        self.carry_out(key, &read.group, effects)?;
         if let Some(left) =
             self.state.running.restriction.as_mut().and_then(|it| it.intakes.get_mut(key))
         {
             *left = intake;
-        }
-        if may_deliver_more {
-            self.wake_readers(key, &read.group);
         }
         self.state.note_dirty_bytes(dirty::ORDERED_ENTRY_BYTES * keys_read);
         self.state.running.handled_items += (entries.len() + keys_read) as u64;
@@ -157,16 +150,6 @@ impl ApplyContext<'_> {
         self.give_up(key, &read.group, &exhausted)?;
         Ok(Portion { entries, is_last: has_last })
     }
-}
-
-/// The jobs that a read with NOACK has ended: those of its entries that are not pending afterwards.
-fn ends_by_no_ack(group: &Group, read: &ReadGroup, from: ReadFrom, entries: &[Delivered]) -> Ends {
-    let mut ends = Ends::of(group);
-    if read.no_ack && from == ReadFrom::New && group.meta.outcomes.is_some() {
-        let ended = entries.iter().filter(|(id, _)| group.pending.get(id).is_none());
-        ended.for_each(|(id, _)| ends.add(*id, End::DONE));
-    }
-    ends
 }
 
 fn deliveries(stream: &Stream, delivered: Vec<Delivered>) -> Vec<Delivery<EntryRef>> {
@@ -222,9 +205,20 @@ impl ReadingConsumer<'_> {
         if self.is_round { offer.without_isolated() } else { offer }
     }
 
+    fn end_own_cancelled_runs(&mut self, after: EntryId) {
+        for id in
+            Vec::from_iter(self.group.cancelled_runs_in_history(self.rules, self.consumer, after))
+        {
+            self.group.end_cancelled_run(id);
+        }
+    }
+
     /// Serves a read with `>`. An entry that is delivered alone keeps a whole worker busy, so new entries get
     /// a round after each such delivery.
     fn deliver_new(&mut self, read: &ReadGroup) -> Result<Vec<Delivered>, Fault> {
+        if let Some(min_idle_ms) = read.claim_idle_ms {
+            self.group.claim_cancelled_runs(self.rules, self.now_ms, min_idle_ms);
+        }
         let mut delivered = Vec::new();
         if self.group.meta.owes_round && self.reader_view().has_new() {
             delivered = self.deliver_offered(read, true)?;

@@ -1,6 +1,6 @@
 //! XGROUP REDRIVE: dead letters become pending again, with delivery count 0, for the groups that
 //! gave them up, and leave the dead-letter stream. In a group with ORDERBY they become blocked
-//! instead, and are delivered when their keys are free.
+//! instead, and are delivered when their keys are free. No other group gets a redriven job again.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,7 @@ use crate::api::policy::{RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
 use crate::api::rules::Behaviour;
 use crate::data::by_key::order::{Key, Stage};
+use crate::data::groups::cancelled::Exclusion;
 use crate::data::groups::group::Group;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::RangeRead;
@@ -127,7 +128,7 @@ impl ApplyContext<'_> {
     }
 
     fn group_of(&self, origin: &DeadLetterMetadata) -> Option<&Group> {
-        self.state.find_stream(&origin.stream)?.groups.get(&origin.group)
+        self.find_group(&origin.stream, &origin.group)
     }
 
     fn redrive_one(
@@ -145,6 +146,11 @@ impl ApplyContext<'_> {
         let Some(group) = self.group_of(&origin).filter(|group| group.may_block()) else {
             return Ok(Deleted::Kept);
         };
+        if self.is_cancelled(&origin, group)? {
+            // The cancellation has not found this letter.
+            self.delete_entries(key, &[id])?;
+            return Ok(Deleted::Missing);
+        }
         let last_delivered = group.meta.last_id;
         let queue = queue_of(&origin, group)
             .filter(|_| self.state.rules.has(Behaviour::RedriveKeepsKeyOrder));
@@ -153,24 +159,67 @@ impl ApplyContext<'_> {
             && !group.is_unfinished(origin.id)
             && origin.id <= last_delivered;
         if !follows_appended && self.has_entry(&origin, key, id)? {
-            self.make_due(&origin, origin.id);
-        } else if missing.are_added && origin.fields.count() > 0 {
+            self.make_due(&origin, origin.id)?;
+        } else if missing.are_added
+            && origin.fields.count() > 0
+            && let Some(others) = self.other_groups(&origin)
+        {
             let key = origin.stream.clone();
             let fields = origin.fields.clone();
             let added = self.add(&Add { key, fields, must_exist: true, ..Add::default() })?;
             missing.appended.extend(queue);
+            // The job goes on under its new id, so the old one is no longer dead.
+            self.remove_outcomes(&origin.stream, &origin.group, &[origin.id])?;
+            if let Reply::Added(new) = added {
+                self.exclude_from(&origin.stream, &others, new);
+            }
             // A group that was moved beyond the end of its stream would pass over the new entry.
             if let Reply::Added(new) = added
                 && new <= last_delivered
                 && self.state.rules.has(Behaviour::SafeRedrives)
             {
-                self.make_due(&origin, new);
+                self.make_due(&origin, new)?;
             }
         } else {
             return Ok(Deleted::Kept);
         }
         self.delete_entries(key, &[id])?;
         Ok(Deleted::Done)
+    }
+
+    fn is_cancelled(&self, origin: &DeadLetterMetadata, group: &Group) -> Result<bool, Fault> {
+        let rules = self.state.rules;
+        let stream = self
+            .state
+            .find_stream(&origin.stream)
+            .filter(|_| rules.has(Behaviour::CancelledMeansEnded));
+        let state = stream
+            .map(|it| it.job_state(self.blocks, group, rules, self.now_ms, origin.id))
+            .transpose()?;
+        Ok(state.is_some_and(|it| it.is_cancelled()))
+    }
+
+    /// The groups that must skip an entry which is appended anew for the group of a dead letter. `None` if one of them
+    /// can't remember a further entry to skip.
+    fn other_groups(&self, origin: &DeadLetterMetadata) -> Option<Vec<Bytes>> {
+        let stream = self.state.find_stream(&origin.stream);
+        let stream = stream.filter(|_| self.state.rules.has(Behaviour::RedriveForOneGroup));
+        let others = stream
+            .iter()
+            .flat_map(|it| it.groups.iter())
+            .filter(|(name, _)| **name != origin.group);
+        others.map(|(name, group)| group.may_exclude().then(|| name.clone())).collect()
+    }
+
+    fn exclude_from(&mut self, key: &Bytes, names: &[Bytes], id: EntryId) {
+        let Some(stream) = self.state.find_stream_mut(key) else { return };
+        for name in names {
+            if let Some(group) = stream.group_mut(name).filter(|it| it.meta.last_id < id) {
+                group.exclude(id, Exclusion::Foreign);
+            }
+        }
+        self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * names.len());
+        self.state.running.handled_items += names.len() as u64;
     }
 
     /// Whether the entry that became the dead letter `id` of `key` is still in its stream.
@@ -192,7 +241,7 @@ impl ApplyContext<'_> {
         Ok(fields.is_some_and(|fields| origin.has_content_of(&fields)))
     }
 
-    fn make_due(&mut self, origin: &DeadLetterMetadata, id: EntryId) {
+    fn make_due(&mut self, origin: &DeadLetterMetadata, id: EntryId) -> Result<(), Fault> {
         let stream = self.state.find_stream_mut(&origin.stream);
         if let Some(group) = stream.and_then(|stream| stream.group_mut(&origin.group)) {
             let is_passed = id <= group.meta.last_id;
@@ -205,6 +254,7 @@ impl ApplyContext<'_> {
         }
         self.state.note_dirty_bytes(dirty::PENDING_ENTRY_BYTES);
         self.wake_readers(&origin.stream, &origin.group);
+        self.remove_outcomes(&origin.stream, &origin.group, &[id])
     }
 }
 

@@ -10,9 +10,10 @@ use crate::api::activity::Activity;
 use crate::api::command::References;
 use crate::api::error::Fault;
 use crate::api::event::Event;
-use crate::api::jobs::End;
+use crate::api::jobs::JobResult;
 use crate::api::reply::{Deleted, Reply};
 use crate::data::blocks::block::Blocks;
+use crate::data::groups::ending::{Effects, Ending};
 use crate::data::groups::group::Group;
 use crate::data::groups::group_index::Criterion;
 use crate::data::groups::losses::Losses;
@@ -20,7 +21,6 @@ use crate::data::stream::Stream;
 use crate::shard::dirty;
 
 use super::context::{ApplyContext, Outcome};
-use super::outcomes::Ends;
 
 impl ApplyContext<'_> {
     pub(super) fn delete_entries_with(
@@ -56,22 +56,23 @@ impl ApplyContext<'_> {
         let rules = self.state.rules;
         let missing = || Ok(Reply::Deleted(vec![Deleted::Missing; ids.len()]));
         let Some(stream) = self.state.stream_mut(key)? else { return missing() };
-        let Some(own) = stream.groups.get(group) else { return missing() };
-        let mut waits = own.waits_for_pending();
-        let mut ends = Ends::of(own);
-        let mut frees_key = false;
+        if !stream.groups.contains_key(group) {
+            return missing();
+        }
+        let mut effects = Effects::default();
         let waiting = stream.groups_waiting_for(ids, references);
         let mut done = Vec::with_capacity(ids.len());
         let mut any = false;
         for id in ids {
             let acked = stream.group_mut(group).is_some_and(|group| {
-                waits |= group.note_settlement(rules, *id, self.now_ms);
-                frees_key |= group.end_cancelled_run(*id);
-                group.drop_pending(*id)
+                group.end_job(
+                    rules,
+                    self.now_ms,
+                    *id,
+                    Ending::Acknowledged(JobResult::None),
+                    &mut effects,
+                )
             });
-            if acked {
-                ends.add(*id, End::DONE);
-            }
             done.push(if !acked {
                 Deleted::Missing
             } else if references == References::Acked && stream.is_referenced(*id) {
@@ -84,14 +85,12 @@ impl ApplyContext<'_> {
                 Deleted::Done
             });
         }
-        let acked = done.iter().filter(|it| **it != Deleted::Missing).count();
-        self.count(key, group, Activity::of_acknowledgements(acked));
+        self.count(key, group, Activity::of_acknowledgements(effects.ended_count));
         self.note_deleted(key, ids.len(), any);
-        self.record(key, group, ends)?;
-        if acked > 0 || frees_key {
-            let own = waits.then_some(group);
-            waiting.iter().chain(own).for_each(|name| self.wake_readers(key, name));
+        if effects.ended_count > 0 || effects.wakes_readers {
+            waiting.iter().for_each(|name| self.wake_readers(key, name));
         }
+        self.carry_out(key, group, effects)?;
         Ok(Reply::Deleted(done))
     }
 

@@ -46,8 +46,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Removes what the retention allows below `from`, except what a group with PROTECT still
-    /// needs. Does nothing if the retention in effect has changed since the leader chose `from`.
+    /// Removes what the retention allows below `from`, except what a group
+    /// protects. Does nothing if the retention in effect has changed since the leader chose `from`.
     pub(super) fn retain(&mut self, key: &Bytes, retention: Retention, from: EntryId) -> Outcome {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
@@ -63,12 +63,15 @@ impl ApplyContext<'_> {
             let cut = stream.retention_cut(blocks, retention, rules, now_ms)?;
             let cut = cut.unwrap_or(EntryId::MIN);
             stream.remove_blocks_below(blocks, from.min(cut), trimming)?;
-            if let Some((aged, last)) = stream.aged_out(retention, now_ms).zip(from.previous()) {
+            if let Some((aged, last)) =
+                stream.aged_out(blocks, retention, rules, now_ms)?.zip(from.previous())
+            {
                 let ids = *aged.start()..=last.min(*aged.end());
                 stream.remove_range(blocks, ids, StepLimit::under(rules), trimming)?;
             }
         } else {
-            stream.remove_blocks_below(blocks, from.min(stream.protected_from()), trimming)?;
+            let cut = stream.protected_below(blocks, rules, from)?.unwrap_or(from);
+            stream.remove_blocks_below(blocks, cut, trimming)?;
         }
         let removed = before - stream.meta.length;
         if removed > 0 {

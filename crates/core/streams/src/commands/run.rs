@@ -120,6 +120,9 @@ impl ApplyContext<'_> {
             SettlementCommand::Cancel { key, group, id, reason } => {
                 self.cancel(key, group, *id, reason)
             }
+            SettlementCommand::FreeKeys { key, group, consumer, min_idle_ms } => {
+                self.free_keys(key, group, consumer.as_ref(), *min_idle_ms)
+            }
             SettlementCommand::Nack(nack) => self.nack(nack),
             SettlementCommand::Extend { key, group, consumer, ids } => {
                 self.extend(key, group, consumer, ids)

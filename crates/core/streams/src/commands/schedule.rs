@@ -8,15 +8,19 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
-use crate::api::command::{Add, AddId, Producer, Stamp};
+use crate::api::command::{Add, Producer, Stamp};
+use crate::api::content::ContentHash;
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::{
     SCHEDULED_AHEAD_MS_MAX, SCHEDULED_NAME_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX,
     SCHEDULED_STEP_BYTES, SCHEDULED_STEP_ENTRIES_MAX,
 };
 use crate::api::reply::Reply;
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::schedule::{Cron, CronTime, Naming, Repeat, Schedule, When};
+use crate::api::texts::Texts;
 use crate::data::blocks::block::Blocks;
+use crate::data::idempotence::request::Request;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::record::{Guard, Record, made_name};
 use crate::shard::dirty::{self, Dirty};
@@ -62,11 +66,7 @@ impl ApplyContext<'_> {
         }
         if let Naming::Request(name) = naming
             && self
-                .added_before(&Add {
-                    key: key.clone(),
-                    producer: Some(request(name)),
-                    ..Add::default()
-                })
+                .added_before(key, Some(Request::single(&request(name, fields, self.state.rules))))?
                 .is_some()
         {
             return Ok(Reply::Text(Bytes::copy_from_slice(name)));
@@ -82,6 +82,12 @@ impl ApplyContext<'_> {
             // shard's clock may have been served already.
             let comes_back = is_same_repeat && self.now_ms < due_ms && due_ms < present.position.ms;
             if let Naming::Given(name) | Naming::Request(name) = naming {
+                if let Some(timetable) = self
+                    .timetable(key)
+                    .filter(|_| self.state.rules.has(Behaviour::ComparedSchedules))
+                {
+                    check_same(timetable, self.blocks, present, schedule)?;
+                }
                 if comes_back {
                     self.reschedule(key, present, due_ms)?;
                 }
@@ -220,8 +226,12 @@ impl ApplyContext<'_> {
             return Ok(false);
         };
         let Some(stream) = self.state.find_stream(key) else { return Ok(false) };
-        let overlaps =
-            stream.is_referenced(*last_id) && stream.still_contains(self.blocks, *last_id)?;
+        let is_open = if self.state.rules.has(Behaviour::CancelledMeansEnded) {
+            stream.is_open_in_any_group(*last_id)
+        } else {
+            stream.is_referenced(*last_id)
+        };
+        let overlaps = is_open && stream.still_contains(self.blocks, *last_id)?;
         *skipped_count += u64::from(overlaps);
         Ok(overlaps)
     }
@@ -229,19 +239,10 @@ impl ApplyContext<'_> {
     /// Returns `false` if the stream refuses the entry, which then stays scheduled.
     fn append_scheduled(&mut self, key: &Bytes, record: &mut Record) -> Result<bool, Fault> {
         let Some(timetable) = self.timetable(key) else { return Ok(false) };
-        let add = Add {
-            key: key.clone(),
-            id: AddId::Auto,
-            fields: timetable.fields(self.blocks, record)?,
-            must_exist: true,
-            trim: None,
-            producer: record
-                .given_name
-                .as_ref()
-                .filter(|_| record.guard == Guard::Request)
-                .map(request),
-            last_id: None,
-        };
+        let fields = timetable.fields(self.blocks, record)?;
+        let request_name = record.given_name.as_ref().filter(|_| record.guard == Guard::Request);
+        let producer = request_name.map(|name| request(name, &fields, self.state.rules));
+        let add = Add { key: key.clone(), fields, must_exist: true, producer, ..Add::default() };
         // Bounds the bytes that the steps of many streams append in one log entry.
         self.state.running.copied_bytes += record.fields_bytes() as u64;
         match self.add(&add) {
@@ -253,6 +254,8 @@ impl ApplyContext<'_> {
                 }
                 Ok(true)
             }
+            // The stream has an entry of the same request, so this one is dropped, like any repeat.
+            Err(Stop::Refused(Refusal::RequestIdReused { .. })) => Ok(true),
             Err(Stop::Refused(_)) => Ok(false),
             Err(Stop::Fault(fault)) => Err(fault),
         }
@@ -322,8 +325,26 @@ impl ApplyContext<'_> {
 }
 
 /// The producer under which a stream remembers the request that scheduled an entry.
-pub(super) fn request(name: &Bytes) -> Producer {
-    Producer::new(name.clone(), Bytes::from_static(b"scheduled"))
+pub(super) fn request(name: &Bytes, fields: &Texts, rules: Rules) -> Producer {
+    let content = rules.has(Behaviour::ComparedRequests).then(|| ContentHash::of([fields]));
+    Producer { content, ..Producer::new(name.clone(), Bytes::from_static(b"scheduled")) }
+}
+
+/// Refuses a request for a name under which a different entry waits. A delay is not compared: when a request is
+/// repeated, the same delay ends later.
+pub(super) fn check_same(
+    timetable: &Timetable,
+    blocks: &dyn Blocks,
+    present: &Record,
+    schedule: &Schedule,
+) -> Result<(), Stop> {
+    let is_no_overlap = |guard| matches!(guard, Guard::NoOverlap { .. });
+    let is_same = present.repeat == schedule.when.repeat()
+        && is_no_overlap(present.guard) == is_no_overlap(guard_of(schedule, None))
+        && !matches!(schedule.when, When::AtMs(at_ms) if at_ms != present.position.ms)
+        && ContentHash::of([&timetable.fields(blocks, present)?])
+            == ContentHash::of([&schedule.fields]);
+    if is_same { Ok(()) } else { Err(Refusal::ScheduledDiffers.into()) }
 }
 
 /// The guard of a new scheduled entry. A repeating entry with NOOVERLAP inherits the last appended id and the

@@ -3,6 +3,7 @@
 
 pub(crate) mod fingerprints;
 pub(crate) mod legacy;
+pub(crate) mod request;
 pub(crate) mod window;
 
 use base::EntryId;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use crate::api::command::Producer;
+use crate::api::error::Refusal;
 use crate::api::limits::{APPEND_EXPIRED_IDS_MAX, GUARANTEED_IDS_MAX, REQUEST_ID_BYTES};
 use crate::api::reply::IdempotenceInfo;
 use crate::api::rules::{Behaviour, Rules};
@@ -18,6 +20,7 @@ use crate::data::heap::HeapBytes;
 
 use self::fingerprints::{FingerprintIds, Record};
 use self::legacy::{Addition, TextIds};
+use self::request::{Earlier, Request};
 use self::window::{Dropped, Tier, Window};
 
 const _: () = assert!(
@@ -110,13 +113,13 @@ impl Idempotence {
         }
     }
 
-    /// The entry that a producer has added with its request id, unless the id has expired.
-    pub(crate) fn find(&self, producer: &Producer, window: Window, now_ms: u64) -> Option<EntryId> {
+    /// The request that a producer has made with its request id, unless the id has expired.
+    pub(crate) fn find(&self, producer: &Producer, window: Window, now_ms: u64) -> Option<Earlier> {
         let Some(texts) = self.texts() else {
             return self.fingerprints()?.find(producer, window, now_ms);
         };
         let mut found = producer.names().filter_map(|name| texts.find(name, &producer.id));
-        found.find(|it| !it.is_expired(window, now_ms)).map(|it| it.entry)
+        found.find(|it| !it.is_expired(window, now_ms)).map(Addition::earlier)
     }
 
     /// Whether this is a numbered request, and its producer has already added an entry with a later one.
@@ -198,6 +201,12 @@ impl Idempotence {
     }
 }
 
+impl Addition {
+    fn earlier(&self) -> Earlier {
+        Earlier { first_id: self.entry, entries: None, is_numbered: false }
+    }
+}
+
 /// One command's change of a stream's ids.
 pub(crate) struct IdChange<'a> {
     pub(crate) ids: &'a mut Idempotence,
@@ -253,27 +262,38 @@ impl<'a> IdChange<'a> {
         }
     }
 
-    /// The entry that the producer has added before with its request id. The append counts as a duplicate.
-    pub(crate) fn find_duplicate(&mut self, producer: &Producer) -> Option<EntryId> {
-        self.expire(APPEND_EXPIRED_IDS_MAX);
-        let entry = match self.ids.texts() {
-            // Older rules don't check the age of an id that `expire` has left.
-            Some(ids) => producer.names().find_map(|name| ids.find(name, &producer.id))?.entry,
-            None => self.ids.find(producer, self.ids.window(self.settings), self.now_ms)?,
-        };
-        self.ids.duplicates = self.ids.duplicates.saturating_add(1);
-        Some(entry)
+    /// The first entry that the same request has added before. The append counts as a duplicate.
+    pub(crate) fn find_duplicate(
+        &mut self,
+        request: Request<'_>,
+    ) -> Result<Option<EntryId>, Refusal> {
+        let id = request.earlier_id(self.rules, |producer| {
+            self.expire(APPEND_EXPIRED_IDS_MAX);
+            match self.ids.texts() {
+                // Older rules don't check the age of an id that `expire` has left.
+                Some(ids) => producer
+                    .names()
+                    .find_map(|name| ids.find(name, &producer.id))
+                    .map(Addition::earlier),
+                None => self.ids.find(producer, self.ids.window(self.settings), self.now_ms),
+            }
+        })?;
+        self.ids.duplicates = self.ids.duplicates.saturating_add(id.is_some().into());
+        Ok(id)
     }
 
-    /// Remembers that a producer has added an entry with its request id.
-    pub(crate) fn remember(&mut self, producer: &Producer, entry: EntryId) {
-        let Producer { name, id, .. } = producer;
+    /// Remembers that a request has added entries from `entry` on. Returns the size of the producer's name and id.
+    pub(crate) fn remember(&mut self, request: Request<'_>, entry: EntryId) -> usize {
+        let producer = request.stored_as(self.rules);
+        let Producer { name, id, .. } = &*producer;
+        let entries = request.entries(self.rules);
         let window = self.ids.window(self.settings);
         let number = self.ids.number_next;
         self.ids.number_next += 1;
         self.ids.added = self.ids.added.saturating_add(1);
         if self.rules.has(Behaviour::IdFingerprints) {
             let ids = self.ids.fingerprints.get_or_insert_default();
+            entries.into_iter().for_each(|entries| ids.note_entries(number, entries));
             if let Some(answered) = producer.answered
                 && let Some(id) = producer.number()
             {
@@ -294,6 +314,7 @@ impl<'a> IdChange<'a> {
                 &mut self.dropped,
             );
         }
+        name.len() + id.len()
     }
 }
 

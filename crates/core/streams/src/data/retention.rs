@@ -4,7 +4,6 @@
 use std::ops::RangeInclusive;
 
 use base::EntryId;
-use base::planted::{Bug, is_planted};
 
 use crate::api::error::Fault;
 use crate::api::id::PageNumber;
@@ -97,8 +96,22 @@ impl Stream {
         rules: Rules,
         now_ms: u64,
     ) -> Result<Option<EntryId>, Fault> {
+        let cut_below = |end| self.cut_below(blocks, limits, rules, now_ms, end);
+        let Some(cut) = cut_below(EntryId::MAX)? else { return Ok(None) };
+        self.protected_below(blocks, rules, cut)?.map_or(Ok(Some(cut)), cut_below)
+    }
+
+    /// The id below which one step of retention would remove whole blocks, if groups protected the entries from
+    /// `protected` on.
+    pub(crate) fn cut_below(
+        &self,
+        blocks: &dyn Blocks,
+        limits: Retention,
+        rules: Rules,
+        now_ms: u64,
+        protected: EntryId,
+    ) -> Result<Option<EntryId>, Fault> {
         let age_ms = limits.age_ms.filter(|_| !rules.has(Behaviour::AgeOfSingleEntries));
-        let protected = self.protected_from();
         let allows = |length, bytes| limits.allows_leaving(length, bytes);
         let mut length = self.meta.length;
         let mut bytes = self.blocks_bytes();
@@ -132,24 +145,31 @@ impl Stream {
     }
 
     /// The range of ids that KEEP-MS removes at `now_ms`: those that are plausible times, are older than
-    /// KEEP-MS, and that no group with PROTECT still needs.
+    /// KEEP-MS, and that no group protects.
     pub(crate) fn aged_out(
         &self,
+        blocks: &dyn Blocks,
         limits: Retention,
+        rules: Rules,
         now_ms: u64,
-    ) -> Option<RangeInclusive<EntryId>> {
-        let young = EntryId::new(now_ms.checked_sub(limits.age_ms?)?, 0);
+    ) -> Result<Option<RangeInclusive<EntryId>>, Fault> {
+        let Some(young_ms) = limits.age_ms.and_then(|age_ms| now_ms.checked_sub(age_ms)) else {
+            return Ok(None);
+        };
+        let young = EntryId::new(young_ms, 0);
         let first = EntryId::new(*times_around(now_ms).start(), 0);
-        let last = young.min(self.protected_from()).previous()?;
-        (first <= last).then_some(first..=last)
+        let end = self.protected_below(blocks, rules, young)?.unwrap_or(young);
+        Ok(end.previous().map(|last| first..=last).filter(|ids| !ids.is_empty()))
     }
 
-    /// The first id that a group with PROTECT has yet to read or to acknowledge.
-    pub(crate) fn protected_from(&self) -> EntryId {
-        if is_planted(Bug::ProtectIgnored) {
-            return EntryId::MAX;
-        }
-        self.least(Criterion::Protected).unwrap_or(EntryId::MAX)
+    /// Whether a group protects the entry `id` or an earlier one.
+    pub(crate) fn is_protected_up_to(
+        &self,
+        blocks: &dyn Blocks,
+        rules: Rules,
+        id: EntryId,
+    ) -> Result<bool, Fault> {
+        Ok(self.protected_below(blocks, rules, id.next().unwrap_or(EntryId::MAX))?.is_some())
     }
 
     /// Whether the leader has to look after the stream as time passes.

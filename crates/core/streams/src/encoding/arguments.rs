@@ -1,11 +1,14 @@
 //! The arguments of commands as bytes.
 
+use std::num::NonZeroU64;
+
 use bytes::Bytes;
 
 use crate::api::command::{
     Add, AddAll, AddId, AutoClaim, Claim, Delivered, ExpireCondition, ExpireTime, GroupStart, Keep,
     Nack, NackMode, Producer, References, Trim,
 };
+use crate::api::content::ContentHash;
 use crate::api::defaults::{Defaults, PrefixDefaults};
 use crate::api::delivery::{Action, Token};
 use crate::api::error::Fault;
@@ -69,18 +72,34 @@ const ALL_WITHOUT_PRODUCER: u8 = 0;
 const HAS_FORMER_NAME: u8 = 1;
 const HAS_ANSWERED: u8 = 2;
 const HAS_FOLLOWS: u8 = 4;
-const FORM_MAX: u8 = HAS_FORMER_NAME | HAS_ANSWERED | HAS_FOLLOWS;
+const HAS_CONTENT: u8 = 8;
+const HAS_FORMER_ID: u8 = 16;
+const FORM_MAX: u8 = HAS_FORMER_NAME | HAS_ANSWERED | HAS_FOLLOWS | HAS_CONTENT | HAS_FORMER_ID;
+
+impl Encoded for ContentHash {
+    fn put(&self, to: &mut impl Put) {
+        to.put_u64_le(self.0.get());
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        NonZeroU64::new(from.u64_le()?).map(Self).ok_or_else(|| from.damaged("hash of entries"))
+    }
+}
 
 impl Producer {
     fn form(&self) -> u8 {
         self.former_name.as_ref().map_or(0, |_| HAS_FORMER_NAME)
             | self.answered.map_or(0, |_| HAS_ANSWERED)
             | self.follows.map_or(0, |_| HAS_FOLLOWS)
+            | self.content.map_or(0, |_| HAS_CONTENT)
+            | self.former_id.as_ref().map_or(0, |_| HAS_FORMER_ID)
     }
 
     fn put_rest(&self, to: &mut impl Put) {
         self.former_name.iter().for_each(|name| to.put_bytes(name));
         self.answered.into_iter().chain(self.follows).for_each(|number| to.put_number(number));
+        self.content.iter().for_each(|content| content.put(to));
+        self.former_id.iter().for_each(|id| to.put_bytes(id));
     }
 
     fn read_rest(self, from: &mut Decoder, form: u8) -> Result<Self, Fault> {
@@ -88,6 +107,11 @@ impl Producer {
             former_name: (form & HAS_FORMER_NAME != 0).then(|| from.bytes()).transpose()?,
             answered: (form & HAS_ANSWERED != 0).then(|| from.number()).transpose()?,
             follows: (form & HAS_FOLLOWS != 0).then(|| from.number()).transpose()?,
+            content: (form & HAS_CONTENT != 0).then(|| Encoded::read(from)).transpose()?,
+            former_id: (form & HAS_FORMER_ID != 0)
+                .then(|| from.bytes())
+                .transpose()?
+                .map(|id| id[..].into()),
             ..self
         })
     }

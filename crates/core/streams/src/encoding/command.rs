@@ -90,6 +90,7 @@ tagged! {
         Cancel => Cancel { key, group, id, reason },
         Complete => Complete { key, group, id, result },
         Extend => Extend { key, group, consumer, ids },
+        FreeKeys => FreeKeys { key, group, consumer, min_idle_ms },
         Redrive => Redrive { key, ids, add_missing },
         RedriveRange => RedriveRange(range),
         Settle => Settle { key, group, settlements },

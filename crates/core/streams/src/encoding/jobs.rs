@@ -36,5 +36,6 @@ numbered! {
         3 => Retrying { deliveries, due_in_ms, reason },
         4 => Parked { reason },
         5 => Ended { end, ended_ms },
+        6 => Snoozed { deliveries, due_in_ms, reason },
     }
 }

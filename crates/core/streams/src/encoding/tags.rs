@@ -121,6 +121,7 @@ tags! {
         Complete = 241,
         Cancel = 242,
         ExpireOutcomes = 243,
+        FreeKeys = 244,
     }
 }
 
@@ -336,6 +337,9 @@ tags! {
         PartlyRepeated = 234,
         PriorityBesideOrder = 240,
         TooManyCancelled = 241,
+        ProtectBesideNoProtect = 242,
+        RequestIdReused = 243,
+        ScheduledDiffers = 244,
     }
 }
 

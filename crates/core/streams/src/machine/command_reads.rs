@@ -17,6 +17,7 @@ use crate::api::limits::{
     AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
 };
 use crate::api::scripting::KeyScope;
+use crate::commands::cancel::LetterSearch;
 use crate::commands::delivery_preview::{history, scans_max};
 use crate::commands::letter_metadata::DeadLetterMetadata;
 use crate::data::blocks::block::Blocks;
@@ -132,6 +133,10 @@ impl FetchForecast<'_> {
                 let ids = |dead: &Stream| range.ids(dead, blocks, &mut ReadBudget::unbounded());
                 self.add_redriven(ahead, &it.key, |dead| ids(dead).unwrap_or_default());
             }
+            (Reads::Cancelled(group, id), _) => {
+                let stream = command.keys().next().and_then(|key| ahead.state.loaded(key));
+                stream.into_iter().for_each(|it| self.add_cancelled(ahead, it, group, id));
+            }
             (Reads::Nothing | Reads::Unknown, _) | (_, None) => {}
             (Reads::Entries(ids), Some(stream)) => self.add_entries(stream, ids.iter().copied()),
             (Reads::TrimAfterAppend(trim), Some(stream)) => {
@@ -195,6 +200,28 @@ impl FetchForecast<'_> {
     fn add_entries(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>) {
         for id in ids.filter(|id| stream.stored_section(*id).is_some()) {
             self.add_range(stream, RangeRead::range(id, id, false, 1));
+        }
+    }
+
+    /// Adds the entry of a job that is to be cancelled, and the dead letters that are searched for it.
+    fn add_cancelled(
+        &mut self,
+        ahead: &ForecastContext<'_>,
+        stream: &Stream,
+        name: &[u8],
+        id: EntryId,
+    ) {
+        self.add_entries(stream, [id].into_iter());
+        let Some(group) = stream.groups.get(name).filter(|it| it.meta.last_dead_letter.is_some())
+        else {
+            return;
+        };
+        let now_ms = ahead.now_ms();
+        if let Ok(state) = stream.job_state(self.blocks, group, ahead.state.rules, now_ms, id)
+            && let Some(search) = LetterSearch::of(group, id, &state, now_ms)
+            && let Some(dead) = ahead.stored_stream(&search.key)
+        {
+            self.add_range(dead, search.range());
         }
     }
 

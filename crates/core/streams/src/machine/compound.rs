@@ -266,7 +266,7 @@ impl<'a> Compound<'a> {
         }
     }
 
-    /// Sets a small savepoint in case a script makes a call that only Weir refuses. If this savepoint is given up,
+    /// Sets a small savepoint in case a script meets a limit that only Weir has. If this savepoint is given up,
     /// the script can still get the one that it would have had without it.
     pub(super) fn save_as_precaution(&mut self) {
         if self.mark.is_none() {

@@ -8,7 +8,7 @@ use crate::api::command::{Command, Stamp, StreamCommand};
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::policy::Retention;
-use crate::api::rules::Behaviour;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::RangeRead;
@@ -69,6 +69,17 @@ impl State {
         search.due.has_more = agenda.has_work(now_ms);
         self.replace_agenda(Some(agenda));
         search.due
+    }
+
+    /// Whether a default retention skips a stream, because it holds the dead letters of a stream with the same prefix.
+    /// The retention was meant for those streams, and a dead letter is the last copy of a failed job.
+    pub(super) fn is_exempt_from_defaults(
+        &self,
+        blocks: &dyn Blocks,
+        stream: &Stream,
+    ) -> Result<bool, Fault> {
+        let letter = stream.newest_dead_letter(blocks)?;
+        Ok(letter.is_some_and(|it| self.defaults.have_same_prefix(&stream.key, &it.stream)))
     }
 
     /// The next streams that the agenda has never examined.
@@ -141,12 +152,16 @@ impl Search<'_> {
         limits: Retention,
     ) -> Result<Option<u64>, Fault> {
         let cut = stream.retention_cut(self.blocks, limits, state.rules, self.now_ms)?;
-        let overdue_ms = self.overdue_ms(stream, limits)?;
+        let overdue_ms = self.overdue_ms(stream, limits, state.rules)?;
         let is_overdue = overdue_ms.is_some_and(|overdue_ms| overdue_ms <= self.now_ms);
-        let aged = stream.aged_out(limits, self.now_ms).filter(|_| is_overdue);
+        let aged =
+            stream.aged_out(self.blocks, limits, state.rules, self.now_ms)?.filter(|_| is_overdue);
         let Some(from) = cut.max(aged.and_then(|aged| aged.end().next())) else {
             return Ok(overdue_ms);
         };
+        if state.is_exempt_from_defaults(self.blocks, stream)? {
+            return Ok(None);
+        }
         let command =
             Command::Stream(StreamCommand::Retain { key: stream.key.clone(), retention, from });
         Ok(Some(self.propose(command, work_of_retaining(stream, from))))
@@ -154,7 +169,12 @@ impl Search<'_> {
 
     /// The time at which KEEP-MS must remove the oldest entry whose id counts as a timestamp; `None` if KEEP-MS
     /// can remove no entry.
-    fn overdue_ms(&self, stream: &Stream, retention: Retention) -> Result<Option<u64>, Fault> {
+    fn overdue_ms(
+        &self,
+        stream: &Stream,
+        retention: Retention,
+        rules: Rules,
+    ) -> Result<Option<u64>, Fault> {
         let Some((age_ms, head)) = retention.age_ms.zip(stream.head()) else { return Ok(None) };
         let first_time = EntryId::new(*times_around(self.now_ms).start(), 0);
         let oldest = if head.first() >= first_time {
@@ -163,8 +183,9 @@ impl Search<'_> {
             let read = RangeRead::range(first_time, EntryId::MAX, false, 1);
             read.ids(stream, self.blocks, &mut ReadBudget::unbounded())?.pop()
         };
-        let unprotected = oldest.filter(|oldest| *oldest < stream.protected_from());
-        Ok(unprotected.map(|oldest| overdue_ms(oldest.ms, age_ms)))
+        let Some(oldest) = oldest else { return Ok(None) };
+        let is_protected = stream.is_protected_up_to(self.blocks, rules, oldest)?;
+        Ok((!is_protected).then(|| overdue_ms(oldest.ms, age_ms)))
     }
 
     /// Returns when to examine the command's stream again.

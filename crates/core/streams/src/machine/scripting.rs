@@ -78,7 +78,10 @@ impl Compound<'_> {
         if script.scope == KeyScope::Confined {
             self.save(SAVED_ITEMS_FEW);
         }
-        if script.edition >= Edition::Sixth && self.may_refuse_call(dialect, script, &program) {
+        if script.edition >= Edition::Sixth && self.may_refuse_call(dialect, script, &program)
+            || self.state.rules.has(Behaviour::RemovingScriptsSave)
+                && may_remove(dialect, script, &program)
+        {
             self.save_as_precaution();
         }
         self.note_handled(script.input_bytes());
@@ -326,6 +329,14 @@ impl Host for RunningScript<'_, '_> {
     fn takes_any_name(&self) -> bool {
         self.script.edition >= Edition::Sixth
     }
+}
+
+/// Whether a script names a command that acknowledges or removes something.
+fn may_remove(dialect: &dyn Dialect, script: &Script, program: &Program) -> bool {
+    let path_of =
+        |it: &CallSite| dialect.path_of(&it.command, it.first_argument.as_ref(), script.edition);
+    script.effect > Effect::Reads
+        && program.calls().iter().filter_map(path_of).any(|path| dialect.removes(&path))
 }
 
 /// The keys that a step names, with the dead-letter stream of a policy.

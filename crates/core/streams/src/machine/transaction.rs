@@ -4,11 +4,12 @@
 use bytes::Bytes;
 
 use crate::api::command::{Command, Step, Transaction};
-use crate::api::error::{Fault, Refusal};
+use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::{Behaviour, Rules};
+use crate::commands::conditions::EarlierSteps;
 use crate::data::steps;
 use crate::data::values::charges::Charges;
 use crate::shard::state::State;
@@ -25,7 +26,11 @@ impl Compound<'_> {
             return Ok(self.finish(Reply::Nil));
         }
         let steps = &transaction.steps;
-        if let Err(halt) = self.prepare(steps).and_then(|()| self.run_steps(steps)) {
+        if let Err(halt) = self
+            .check_conditions(transaction)
+            .and_then(|()| self.prepare(steps))
+            .and_then(|()| self.run_steps(steps))
+        {
             match self.undo(halt)? {
                 // The replies to the steps that stay may have what those have removed.
                 interrupted @ Refusal::Interrupted(_) => {
@@ -36,6 +41,34 @@ impl Compound<'_> {
         }
         let replies = std::mem::take(&mut self.replies);
         Ok(self.finish(Reply::Transaction(replies)))
+    }
+
+    /// Refuses the steps if the condition of one fails. A condition on a key that an earlier step may change is judged
+    /// in its turn, and the steps get a savepoint for that.
+    fn check_conditions(&mut self, transaction: &Transaction) -> Result<(), Halt> {
+        if !self.state.rules.has(Behaviour::ConditionsAbort)
+            || !transaction.commands().any(Command::has_condition)
+        {
+            return Ok(());
+        }
+        let mut changes = EarlierSteps::default();
+        for command in transaction.commands() {
+            if changes.may_decide(command) {
+                self.save(SAVED_ITEMS_MAX);
+            } else if command.has_condition() {
+                self.check_condition(command)?;
+            }
+            changes.add(command);
+        }
+        Ok(())
+    }
+
+    fn check_condition(&mut self, command: &Command) -> Result<(), Halt> {
+        self.state.load_for_command(self.blocks, command)?;
+        self.state.check_condition(self.blocks, command).map_err(|stop| match stop {
+            Stop::Refused(refusal) => Halt::Limit(refusal),
+            Stop::Fault(fault) => Halt::Fault(fault),
+        })
     }
 
     /// Refuses steps that would add to strings or collections which are above their limit already. Sets a
@@ -80,6 +113,12 @@ impl Compound<'_> {
                 Step::Command(Command::Script(script)) => self.run_script(script)?,
                 step => self.step(step)?,
             };
+            if let Reply::Refused(refusal) = &reply
+                && refusal.is_failed_condition()
+                && self.state.rules.has(Behaviour::ConditionsAbort)
+            {
+                return Err(Halt::Limit(refusal.clone()));
+            }
             let reply_bytes = self.state.reply_bytes(self.blocks, &reply)?;
             self.count_reply(&reply, reply_bytes)?;
             replies_bytes += reply_bytes + self.state.discarded_bytes(step, &reply);

@@ -215,10 +215,10 @@ impl Search<'_> {
     /// The id below which rules V10 remove entries for their age, if one is overdue.
     fn age_cut(&self, stream: &Stream, limits: Retention) -> Result<Option<EntryId>, Fault> {
         let now_ms = self.view.now_ms();
-        let overdue = stream.aged_out(limits, now_ms.saturating_sub(AGE_SLACK_MS));
-        let aged = stream
-            .aged_out(limits, now_ms)
-            .filter(|_| self.view.rules().has(Behaviour::AgeOfSingleEntries));
+        let rules = self.view.rules();
+        let aged_out = |at_ms| stream.aged_out(self.blocks, limits, rules, at_ms);
+        let overdue = aged_out(now_ms.saturating_sub(AGE_SLACK_MS))?;
+        let aged = aged_out(now_ms)?.filter(|_| rules.has(Behaviour::AgeOfSingleEntries));
         let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
         let ids = *aged.start()..=*overdue.end();
         let read = RangeRead::range(*ids.start(), *ids.end(), false, 1);

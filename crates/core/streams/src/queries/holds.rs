@@ -87,7 +87,7 @@ fn worst_keys(group: &Group, keys_max: u64) -> impl Iterator<Item = Blocking> {
 }
 
 /// The beginning of an entry's value in the field of ORDERBY or FAIRBY.
-fn shown_value(
+pub(crate) fn shown_value(
     stream: &Stream,
     blocks: &dyn Blocks,
     group: &Group,

@@ -1,16 +1,20 @@
 //! XGROUP STATE, and whether the tokens of deliveries are still valid.
 
+use std::cell::LazyCell;
+
 use base::EntryId;
 use bytes::Bytes;
 
 use super::pending::find;
 use crate::api::delivery::{Settled, Token};
 use crate::api::error::Refusal;
-use crate::api::jobs::JobStates;
-use crate::api::limits::JOB_STATES_BYTES;
+use crate::api::jobs::{JobState, JobStates, WaitsFor, is_worker_gone};
+use crate::api::limits::{EXAMINED_CONSUMERS_MAX, JOB_STATES_BYTES};
 use crate::api::reply::Reply;
+use crate::api::rules::Behaviour;
 use crate::commands::context::Outcome;
 use crate::data::blocks::block::Blocks;
+use crate::data::groups::group::{Consumer, Group};
 use crate::data::reading::budget::BlockBudget;
 use crate::shard::view::View;
 
@@ -27,17 +31,34 @@ pub(super) fn states(
     let mut budget = BlockBudget::default();
     let mut texts_bytes = 0;
     let mut states = Vec::new();
+    let lacks_worker =
+        LazyCell::new(|| view.rules().has(Behaviour::DetailedStates) && lacks_worker(view, group));
     for &id in ids {
         // The index alone tells about most entries that the group has passed.
         let span = if id > group.meta.last_id { stream.locate(blocks, id)? } else { None };
         if texts_bytes >= JOB_STATES_BYTES || span.is_some_and(|span| !budget.admit(&span)) {
             break;
         }
-        let state = stream.job_state(blocks, group, view.rules(), view.now_ms(), id)?;
+        let state = match stream.job_state(blocks, group, view.rules(), view.now_ms(), id)? {
+            JobState::Waiting(WaitsFor::Turn) if *lacks_worker => {
+                JobState::Waiting(WaitsFor::Consumer)
+            }
+            state => state,
+        };
         texts_bytes += state.text_bytes();
         states.push(state);
     }
     Ok(Reply::Jobs(JobStates { states, keeps_outcomes: group.meta.outcomes.is_some() }))
+}
+
+/// Whether all consumers of a group are gone.
+fn lacks_worker(view: View<'_>, group: &Group) -> bool {
+    let is_gone = |consumer: &Consumer| {
+        let idle_ms = view.now_ms().saturating_sub(view.seen_ms(consumer));
+        is_worker_gone(idle_ms, !consumer.pending.is_empty(), group.ack_wait_ms())
+    };
+    group.consumers.len() <= EXAMINED_CONSUMERS_MAX
+        && group.consumers.iter().all(|(_, it)| is_gone(it))
 }
 
 pub(super) fn tokens(view: View<'_>, key: &Bytes, name: &Bytes, tokens: &[Token]) -> Outcome {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::api::controls::Pause;
 use crate::api::error::Refusal;
-use crate::api::limits::{ORDER_SCAN_MAX, PAGE_NAMES_BYTES, READ_ENTRIES_MAX};
+use crate::api::limits::{PAGE_NAMES_BYTES, READ_ENTRIES_MAX};
 use crate::api::policy::Due;
 use crate::api::reply::{EntryRef, PendingEntry, PendingStatus, PendingSummary, Reply};
 use crate::commands::context::Outcome;
@@ -16,8 +16,6 @@ use crate::data::blocks::block::Blocks;
 use crate::data::groups::claim_order::ClaimPosition;
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::{ConsumerNumber, Pending};
-use crate::data::reading::budget::ReadBudget;
-use crate::data::reading::range::RangeRead;
 use crate::shard::view::View;
 
 use super::lines::LineBudget;
@@ -116,15 +114,8 @@ pub(super) fn oldest(view: View<'_>, blocks: &dyn Blocks, key: &Bytes, name: &By
     let unfinished = group.first_unfinished();
     // A group that was moved back has undelivered entries before its pending ones.
     let end = unfinished.unwrap_or(EntryId::MAX);
-    let undelivered = match view.stream(key)?.zip(group.meta.last_id.next()) {
-        Some((stream, start)) => {
-            let count = group.cancelled_ahead_count().min(ORDER_SCAN_MAX) + 1;
-            let range = RangeRead::range(start, end, false, count);
-            let ids = range.ids(stream, blocks, &mut ReadBudget::unbounded())?;
-            ids.into_iter().find(|id| !group.is_cancelled(*id))
-        }
-        None => None,
-    };
+    let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
+    let undelivered = stream.first_unread_below(blocks, group, end)?;
     Ok(Reply::Ids(Vec::from_iter(undelivered.or(unfinished))))
 }
 

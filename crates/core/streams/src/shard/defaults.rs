@@ -56,6 +56,13 @@ impl ShardDefaults {
         self.longest_prefix(key).map(|(_, covering)| *covering)
     }
 
+    /// Whether the same prefix is the longest for both keys.
+    pub(crate) fn have_same_prefix(&self, key: &[u8], other: &[u8]) -> bool {
+        let [prefix, of_other] =
+            [key, other].map(|it| self.longest_prefix(it).map(|(prefix, _)| prefix));
+        prefix == of_other
+    }
+
     pub(crate) fn idle_limit(&self, key: &[u8]) -> Option<IdleLimit> {
         self.of(key)?.idle
     }

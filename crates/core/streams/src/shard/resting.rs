@@ -2,6 +2,8 @@
 //! doesn't visit it, so it may rest only while nothing but the age of its first entry or outcome can become due. The leader
 //! loads it again at that time.
 
+use base::EntryId;
+
 use crate::api::rules::Rules;
 use crate::data::blocks::block::NoBlocks;
 use crate::data::groups::group::Group;
@@ -33,10 +35,12 @@ impl Stream {
     }
 
     /// The time at which the leader must load the stream if it is resting; `None` if it needs no upkeep.
-    pub(super) fn wake_ms(&self) -> Option<u64> {
+    pub(super) fn wake_ms(&self, rules: Rules) -> Option<u64> {
         self.needs_upkeep().then(|| {
-            let removable =
-                self.head().map(|head| head.first()).filter(|first| *first < self.protected_from());
+            // If only a stored block can tell, the leader loads the stream to find out.
+            let may_go =
+                |first: &EntryId| self.is_protected_up_to(&NoBlocks, rules, *first) != Ok(true);
+            let removable = self.head().map(|head| head.first()).filter(may_go);
             let aged_ms = removable
                 .zip(self.meta.retention.age_ms)
                 .map(|(first, age_ms)| first.ms.saturating_add(age_ms));

@@ -141,7 +141,7 @@ impl<'a> Stub<'a> {
             .into_iter()
             .for_each(|number| to.put_number(number));
         let expires = u64::from(key.expires_ms.get().is_some()) * EXPIRES;
-        let wake_ms = stream.wake_ms();
+        let wake_ms = stream.wake_ms(rules);
         let resting = u64::from(wake_ms.is_some()) * RESTING;
         to.put_number(expires + resting + u64::from(rules.has(Behaviour::PagedIndex)) * SUMMED);
         key.expires_ms.get().into_iter().for_each(|expires_ms| to.put_number(expires_ms));

@@ -277,7 +277,7 @@ fn surplus_request_ids_stop_growing_before_anything_else_is_refused() {
 fn while_memory_or_disk_is_full_jobs_end_and_their_outcomes_replace_the_oldest() {
     let mut shard = shard("ackwait 60000 keepoutcomes 60000");
     run(&mut shard, Low, "xack s g 1 2 3");
-    assert!(shard.state.obstacles(NOW).is_empty());
+    assert!(shard.state.obstacles(&shard, NOW).is_empty());
     assert_eq!(run(&mut shard, Short, "xack s g 4"), Reply::Count(1));
     let disk_full = Headroom { is_disk_full: true, ..headroom(&shard, Low) };
     let long = command(&format!("xcomplete s g 5 {}", "r".repeat(500)));
@@ -286,7 +286,7 @@ fn while_memory_or_disk_is_full_jobs_end_and_their_outcomes_replace_the_oldest()
         crate::jobs::states(&shard, NOW, "1 2 3 4 5"),
         "[unknown, unknown, done, done, done (dropped)]"
     );
-    assert_eq!(shard.state.obstacles(NOW)[0].kind, ObstacleKind::OutcomesDropped);
+    assert_eq!(shard.state.obstacles(&shard, NOW)[0].kind, ObstacleKind::OutcomesDropped);
 }
 
 #[test]

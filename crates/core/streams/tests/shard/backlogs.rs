@@ -210,7 +210,10 @@ impl Shard<'_> {
                     self.state.search_upkeep(self.blocks, stamp, &mut UpkeepPosition::default());
                 due.unwrap().iter().for_each(|command| self.propose(command));
             }
-            Work::Status => drop(black_box((self.state.hash(), self.state.obstacles(stamp)))),
+            Work::Status => drop(black_box((
+                self.state.hash(),
+                self.state.obstacles(&streams::NoBlocks, stamp),
+            ))),
             Work::Pages => {
                 self.ask(&Query::GroupPage { key: "s".into(), from: "".into(), count: 10 });
                 self.ask(&Query::PendingPage {

@@ -186,6 +186,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_snoozes.txt", samples::rules_15::state_with_snoozes());
     check_checkpoint("checkpoint_trimmed.txt", samples::rules_15::state_with_trim());
     check_checkpoint("checkpoint_jobs.txt", samples::rules_17::state());
+    check_checkpoint("checkpoint_reopened.txt", samples::rules_18::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

@@ -162,6 +162,18 @@ fn an_urgent_job_is_delivered_by_the_read_that_finds_it() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
+fn one_read_finds_the_job_behind_any_number_of_cancelled_ones() {
+    let count = test_size::of(25_000, 999_999);
+    for policy in ["", "orderby k", "fairby k"] {
+        let mut shard = queue(policy, count + 1);
+        (1..=count).for_each(|ms| drop(shard.apply(NOW, &command(&format!("xcancel s g {ms}")))));
+        shard.evict();
+        assert_eq!(read(&mut shard, 1), [count + 1], "{policy}");
+    }
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_group_refuses_more_cancelled_jobs_than_it_may_remember_and_frees_their_memory() {
     let count = CANCELLED_RUNNING_MAX as u64;
     let mut shard = queue("orderby k", 3 * count);
@@ -173,8 +185,7 @@ fn a_group_refuses_more_cancelled_jobs_than_it_may_remember_and_frees_their_memo
     assert_eq!(cancel(count + 1), Reply::Refused(Refusal::TooManyCancelled));
     assert!(shard.state.footprint()[MemoryKind::Blocked] > 100 * count as usize);
 
-    // A read passes over a bounded number of them.
-    assert_eq!([read(&mut shard, 1), read(&mut shard, 1)], [vec![], vec![3 * count]]);
+    assert_eq!(read(&mut shard, 1), [3 * count]);
     shard.apply(NOW, &command("xgroup delconsumer s g ann"));
     shard.evict();
     assert!(shard.state.footprint()[MemoryKind::Blocked] < 4000);
@@ -199,5 +210,22 @@ fn a_shard_under_older_rules_refuses_a_backup_with_outcomes_cancelled_jobs_or_pr
             .into_iter()
             .map(|piece| Command::Key(KeyCommand::Restore { attempt: 1, piece }));
         assert!(restores.into_iter().any(|it| it.feature() == base::Feature::Jobs));
+    }
+}
+
+#[test]
+fn each_group_whose_unread_jobs_hold_any_limit_back_is_named() {
+    let now = Stamp { now_ms: 1_800_000_000_000 };
+    for limit in ["keepms 1000", "keepbytes 100", "keeplen 10"] {
+        let mut shard = Stored::default();
+        for line in
+            ["xgroup create s plain 0 mkstream", "ensure s g 0", "ensure s free 0 noprotect"]
+        {
+            shard.apply(now, &command(line));
+        }
+        shard.apply(now, &command(&format!("xretain s {limit}")));
+        (0..500).for_each(|_| drop(shard.apply(now, &command("xadd s * f v"))));
+        let named = shard.state.obstacles(&shard, Stamp { now_ms: now.now_ms + 2001 });
+        assert_eq!(Vec::from_iter(named.into_iter().map(|it| it.group)), ["g", "plain"], "{limit}");
     }
 }

@@ -2,6 +2,7 @@
 //! take part, of which one is saved, evicted and loaded. Both go through backups.
 
 mod model;
+mod removal;
 
 use std::fmt::Display;
 
@@ -30,8 +31,8 @@ struct Test {
     /// Each step has a time of its own, which is also the id of an entry that it adds.
     now_ms: u64,
     paused_until_ms: u64,
-    /// The id of each dead letter, and that of its entry.
-    dead: Vec<(u64, u64)>,
+    /// Whether the group `g` has NOPROTECT.
+    is_unprotected: bool,
 }
 
 fn empty_shard(rules: Rules) -> Stored {
@@ -58,7 +59,7 @@ impl Test {
             random: SeededEntropy::new(seed),
             now_ms: 1,
             paused_until_ms: 0,
-            dead: Vec::new(),
+            is_unprotected: false,
         };
         test.run(&format!("ensure s g 0 {POLICY}"));
         test.run("xgroup createconsumer s g ann");
@@ -121,7 +122,7 @@ impl Test {
 
     fn step(&mut self) {
         self.now_ms += 1;
-        match self.random.below(110) {
+        match self.random.below(118) {
             0..30 => self.add(),
             30..52 => self.read(),
             52..68 => self.acknowledge(),
@@ -136,8 +137,10 @@ impl Test {
             93..96 => self.replicas[1].evict_streams(),
             96..99 => self.replicas[1].reload(),
             99..101 => self.claim(),
-            101 => self.retain(),
-            102 => self.restore(),
+            101..104 => self.retain(),
+            104 => self.restore(),
+            105 => self.idle(),
+            106..111 => self.use_plain_group(),
             _ => self.cancel(),
         }
         self.model.end_step();
@@ -190,22 +193,11 @@ impl Test {
             panic!()
         };
         assert_eq!(claimed.len(), self.allowed(self.model.has_place_for(id).into()));
+        self.model.claim_cancelled_runs();
         if !claimed.is_empty() {
             self.model.redeliver(id);
             self.model.delivered_ms.push(self.now_ms);
         }
-    }
-
-    /// Retention removes whole blocks, so the stream tells the model which entries are gone.
-    fn retain(&mut self) {
-        for entries in [20, 0] {
-            self.upkeep();
-            self.run(&format!("xretain s keeplen {entries}"));
-        }
-        let Reply::Count(length) = self.ask("xlen s") else { panic!() };
-        let gone = self.model.entries.keys().rev().skip(length as usize).copied();
-        Vec::from_iter(gone).into_iter().for_each(|id| self.model.remove(id));
-        self.upkeep();
     }
 
     fn read(&mut self) {
@@ -272,9 +264,7 @@ impl Test {
         let may_reject = self.model.entries.contains_key(&id);
         if may_reject && self.random.below(2) == 0 {
             self.run(&format!("xnack s g fatal {id}"));
-            self.model.reject(id);
-            self.model.end(id, "dead", self.now_ms);
-            self.dead.push((self.now_ms, id));
+            self.model.reject(id, self.now_ms);
         } else {
             let reason = self.under_rules_13(&[None, Some(format!("at-{}", self.now_ms))]);
             let has_failed = self.random.below(2) == 0;
@@ -286,11 +276,14 @@ impl Test {
     }
 
     fn redrive(&mut self) {
-        let Some((letter, id)) = self.dead.pop() else { return };
-        self.run(&format!("xredrive {{s}}:dead {letter}"));
-        if self.model.entries.contains_key(&id) {
-            self.model.redrive(id, self.now_ms);
-        }
+        let Some(letter) = self.any(self.model.letters.keys()) else { return };
+        let add_missing = self.random.below(2) == 0;
+        let option = if add_missing { "addmissing" } else { "" };
+        let reply = self.run(&format!("xredrive {{s}}:dead {option} {letter}"));
+        assert_eq!(
+            reply,
+            Reply::Deleted(vec![self.model.redrive(letter, add_missing, self.now_ms)])
+        );
     }
 
     fn remove(&mut self) {
@@ -343,6 +336,7 @@ impl Test {
         let has_order = field.is_some() && per_key.is_none();
         let priority_by = self.under_rules_17(&[None, Some("p"), Some("p")]).filter(|_| !has_order);
         let keep_ms = self.under_rules_17(&[None, Some(40), Some(1000), Some(1000)]);
+        self.is_unprotected = self.rules >= Rules::V18 && self.random.below(4) == 0;
         let options = [
             option("orderby", name.filter(|_| per_key.is_none())),
             option("maxpending", pending_max),
@@ -352,6 +346,7 @@ impl Test {
             option("maxbacklog", backlog_max),
             option("priorityby", priority_by),
             option("keepoutcomes", keep_ms),
+            option("noprotect", self.is_unprotected.then_some("")),
         ];
         self.run(&format!("xgroup setpolicy s g {POLICY} {}", options.join(" ")));
         self.model.set_fields(field, per_key, priority_by.is_some());

@@ -118,7 +118,7 @@ fn trimming_and_retention_remove_whole_pages_without_fetching_anything() {
         let removed = pages * PAGE_BLOCKS;
         let first_kept = id_in(removed);
         let kept = PAGE_BLOCKS + 1;
-        whole.apply(NOW, &command("ensure s g 0 ackwait 100"));
+        whole.apply(NOW, &command("ensure s g 0 ackwait 100 noprotect"));
         for line in [
             format!("xtrim s maxlen {kept}"),
             format!("xtrim s minid ~ {first_kept} limit 0 delref"),

@@ -1,9 +1,11 @@
-//! Producers that had another name under an earlier format.
+//! Which requests of a producer count as the same: by their entries, and by what an earlier format has called them.
 
-use streams::Texts;
-use streams::command::{Add, Command, Producer, Stamp};
+use base::{EntryId, Format};
+use streams::command::{Add, AddAll, Command, Producer, Stamp};
+use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::Reply;
+use streams::{Rules, Texts};
 
 use super::stored::Stored;
 
@@ -25,4 +27,46 @@ fn a_request_that_is_remembered_under_a_former_name_is_not_added_again() {
     assert_ne!(add("bob", Some("unused")), of_ann);
     assert_eq!(add("ann", Some("unused")), of_ann);
     assert_eq!(shard.answer(NOW, &Query::Length { key: "s".into() }), Reply::Count(3));
+}
+
+#[test]
+fn a_request_id_with_other_fields_is_refused_if_both_requests_have_a_hash() {
+    let add = |value: &str, format| {
+        let fields = Texts::of(["f", value]);
+        let producer =
+            Producer::new("p".into(), "1".into()).comparing(std::slice::from_ref(&fields), format);
+        Command::Add(Add { key: "s".into(), fields, producer: Some(producer), ..Add::default() })
+    };
+    let first_id = EntryId::new(NOW.now_ms, 0);
+    let refused = Reply::Refused(Refusal::RequestIdReused { first_id, entries_count: 1 });
+    for (first, second, expected) in [
+        (Format::NEWEST, Format::NEWEST, refused),
+        (Format::FIRST, Format::NEWEST, Reply::Added(first_id)),
+        (Format::NEWEST, Format::FIRST, Reply::Added(first_id)),
+    ] {
+        let mut shard = Stored::default();
+        shard.apply(NOW, &add("placed", first));
+        shard.reload();
+        assert_eq!(shard.apply(NOW, &add("placed", second)), Reply::Added(first_id));
+        assert_eq!(shard.apply(NOW, &add("paid", second)), expected);
+    }
+}
+
+#[test]
+fn a_request_that_is_remembered_under_a_former_id_is_not_added_again() {
+    let add_all = |producer| {
+        let entries = vec![Texts::of(["f", "v"]); 2];
+        Command::AddAll(AddAll {
+            key: "s".into(),
+            last_id: None,
+            producer: Some(producer),
+            entries,
+        })
+    };
+    let mut shard = Stored::under(Rules::V17);
+    let before_upgrade = shard.apply(NOW, &add_all(Producer::new("p".into(), "all".into())));
+    shard.state.adopt_rules(Rules::NEWEST);
+    let renamed =
+        Producer { former_id: Some(b"all"[..].into()), ..Producer::new("p".into(), "0".into()) };
+    assert_eq!(shard.apply(NOW, &add_all(renamed)), before_upgrade);
 }

@@ -48,7 +48,9 @@ impl Test {
 
         test.apply("set 1 entries 4");
         let limit = format!("maxdeliver {DELIVERIES_MAX} deadletter {{s}}:dead");
-        test.apply(&format!("ensure s g 0 ackwait {ACK_WAIT_MS} backoff {BACKOFF_MS} {limit}"));
+        test.apply(&format!(
+            "ensure s g 0 ackwait {ACK_WAIT_MS} backoff {BACKOFF_MS} {limit} noprotect"
+        ));
         test.apply("xretain s keepms 600");
         test
     }

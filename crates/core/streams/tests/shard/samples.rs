@@ -18,6 +18,7 @@ pub(crate) mod rules_14;
 pub(crate) mod rules_15;
 mod rules_16;
 pub(crate) mod rules_17;
+pub(crate) mod rules_18;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
@@ -87,6 +88,7 @@ pub(crate) fn commands() -> Vec<Command> {
         rules_15::commands(),
         rules_16::commands(),
         rules_17::commands(),
+        rules_18::commands(),
     ]
     .concat()
 }
@@ -509,6 +511,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(rules_15::replies());
     replies.extend(rules_16::replies());
     replies.extend(rules_17::replies());
+    replies.extend(rules_18::replies());
     replies
 }
 
@@ -556,6 +559,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         rules_16::batch(),
         rules_17::batch(),
         rules_17::batch_with_rules(),
+        rules_18::batch(),
     ]
 }
 

@@ -195,6 +195,7 @@ impl Words {
             }
             "xaddall" => self.add_all(key),
             "xcancel" | "xcomplete" => self.job_command(name, key),
+            "freekeys" => self.free_keys(key),
             "xextend" => self.extend(key),
             "xretain" => self.retention(key),
             "xredrive" => {

@@ -36,6 +36,10 @@ impl Dialect for Lines {
         String::from_utf8(name.to_vec()).ok()
     }
 
+    fn removes(&self, path: &str) -> bool {
+        matches!(path, "xack" | "xdel" | "del")
+    }
+
     fn value_of(&self, reply: &Reply<Entry>) -> Value {
         Value::Bulk(shown(reply).into())
     }
@@ -90,6 +94,17 @@ fn a_script_does_what_its_commands_do_whether_or_not_its_streams_are_evicted() {
     assert_eq!(applied.reply, Reply::Script(vec![Item::Text(shown(&first).into())]));
     assert_eq!(applied.events, events);
     assert_eq!(evicted.state.hash(), plain.state.hash());
+}
+
+#[test]
+fn an_acknowledgement_is_undone_when_its_script_runs_out_of_steps() {
+    let mut shard = Stored::default();
+    for line in ["ensure s g 0", "xadd s 1 f v", "xreadgroup group g ann streams s >"] {
+        shard.apply(NOW, &command(line));
+    }
+    let endless = script("redis.call('xack', 's g 1') while true do end");
+    assert!(matches!(run(&mut shard, endless).reply, Reply::Refused(_)));
+    assert_eq!(shard.apply(NOW, &command("xack s g 1")), Reply::Count(1));
 }
 
 #[test]

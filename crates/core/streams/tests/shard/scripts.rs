@@ -25,6 +25,7 @@ use super::stored::Stored;
 use bytes::Bytes;
 use streams::clock::Outage;
 use streams::command::{Add, AddId, Command, Stamp};
+use streams::controls::Obstacle;
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::{Rules, Texts, UpkeepPosition};
@@ -71,11 +72,12 @@ impl Runner {
             return self.lost(words.bytes());
         }
         if words.take("obstacles") {
-            let all = self.shard.state.obstacles(stamp);
-            return format!(
-                "{:?}",
-                Vec::from_iter(all.iter().map(|it| format!("{} {:?}", it.id, it.kind)))
-            );
+            let all = self.shard.state.obstacles(&self.shard, stamp);
+            let shown = |it: &Obstacle| {
+                let tenant = it.tenant.iter().map(|it| format!(" {}", it.escape_ascii()));
+                format!("{} {:?}{}", it.id, it.kind, String::from_iter(tenant))
+            };
+            return format!("{:?}", Vec::from_iter(all.iter().map(shown)));
         }
         if words.take("upkeep") {
             return self.upkeep();

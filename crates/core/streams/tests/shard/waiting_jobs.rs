@@ -167,7 +167,7 @@ mod long {
         for round in 1..ORDER_BLOCKED_MAX / 1000 + 5 {
             queue.shard.apply(Stamp::default(), &appends);
             queue.read("fetch s g ann 1");
-            let obstacles = queue.shard.state.obstacles(Stamp::default());
+            let obstacles = queue.shard.state.obstacles(&queue.shard, Stamp::default());
             let is_named = obstacles.iter().any(|it| it.kind == ObstacleKind::FillsGroup);
             assert_eq!(is_named, round * 999 >= ORDER_BLOCKED_MAX);
         }

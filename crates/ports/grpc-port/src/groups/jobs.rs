@@ -69,6 +69,13 @@ fn message(state: JobState) -> v1::Job {
         JobState::Retrying { deliveries, due_in_ms, reason } => {
             v1::Job { deliveries, due_in_ms, reason: text(&reason), ..of(Named::Retrying) }
         }
+        JobState::Snoozed { deliveries, due_in_ms, reason } => v1::Job {
+            deliveries,
+            due_in_ms,
+            reason: text(&reason),
+            snoozed: true,
+            ..of(Named::Retrying)
+        },
         JobState::Parked { reason } => v1::Job { reason: text(&reason), ..of(Named::Parked) },
         JobState::Ended { end: End::Done(result), ended_ms } => v1::Job {
             result: result.value().cloned(),

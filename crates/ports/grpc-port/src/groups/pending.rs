@@ -1,5 +1,6 @@
 //! `ListPending`, `Requeue` and `Redrive`: a group's pending entries and dead letters.
 
+use base::Feature;
 use bytes::Bytes;
 use futures::future::join_all;
 use port_common::backend::Answer;
@@ -67,6 +68,13 @@ pub(super) async fn requeue(
     let GroupCall { backend, key, group, deadline } = call;
     at_most("the number of ids", request.ids.len() as u64, ITEMS_MAX.into())?;
     let ids = request.ids.into_iter().map(convert::entry_id).collect();
+    let cancelled = request.cancelled.filter(|_| backend.shards.format().has(Feature::FreedKeys));
+    let freeing = cancelled.map(|it| SettlementCommand::FreeKeys {
+        key: key.clone(),
+        group: group.clone(),
+        consumer: it.consumer,
+        min_idle_ms: it.idle_ms,
+    });
     let nack = Nack {
         key,
         group,
@@ -79,7 +87,14 @@ pub(super) async fn requeue(
     };
     let requeued =
         backend.count(Command::Settlement(SettlementCommand::Nack(nack)), deadline).await?;
-    Ok(v1::RequeueResponse { requeued })
+    let freed = match freeing {
+        Some(freeing) => backend
+            .count(Command::Settlement(freeing), deadline)
+            .await
+            .map_err(CallFailure::after_changes)?,
+        None => 0,
+    };
+    Ok(v1::RequeueResponse { requeued, freed })
 }
 
 pub(super) async fn redrive(
@@ -87,12 +102,10 @@ pub(super) async fn redrive(
     request: v1::RedriveRequest,
 ) -> Result<v1::RedriveResponse, CallFailure> {
     at_most("the number of ids", request.ids.len() as u64, REDRIVE_ENTRIES_MAX)?;
-    let ids = request.ids.into_iter().map(convert::entry_id);
-    let ranges = match (request.all, ids.len()) {
-        (true, 0) => vec![page_range(&request.page_token)?],
-        (false, 1..) => ids.map(|id| (id, id)).collect(),
-        _ => return Err(CallFailure::invalid("IDS_OR_ALL", "set either `ids` or `all`")),
-    };
+    let ids = Vec::from_iter(request.ids.into_iter().map(convert::entry_id));
+    if request.all != ids.is_empty() {
+        return Err(CallFailure::invalid("IDS_OR_ALL", "set either `ids` or `all`"));
+    }
     let Some(dead) = call.status().await?.policy.and_then(|policy| policy.dead_letter_stream)
     else {
         let message = "the group has no dead-letter stream";
@@ -101,6 +114,11 @@ pub(super) async fn redrive(
             "NO_DEAD_LETTER_STREAM",
             message,
         ));
+    };
+    let ranges = if request.all {
+        vec![page_range(&request.page_token)?]
+    } else {
+        call.find_letters(&dead, &ids).await?.into_iter().map(|id| (id, id)).collect()
     };
     let propose = |(start, end)| {
         let origin = Some((call.key.clone(), call.group.clone()));

@@ -16,6 +16,7 @@ pub(super) fn stated(policy: &v1::Policy) -> Result<PolicyPatch, CallFailure> {
         Feature::Controls => policy.controls.is_some(),
         Feature::Quotas => policy.quotas.is_some(),
         Feature::Jobs => policy.job_options.is_some(),
+        Feature::NoProtect => policy.no_protect.is_some(),
         _ => true,
     };
     patch_of(policy, PolicyOption::ALL.iter().copied().filter(is_stated))
@@ -87,6 +88,7 @@ fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, Cal
             name("TWO_STREAMS", text, policy.dead_letter_stream_bytes.clone())?
         }
         PolicyOption::Protect => return Ok(policy.protect.then_some(Value::Flag)),
+        PolicyOption::NoProtect => return Ok(policy.no_protect().then_some(Value::Flag)),
         PolicyOption::OrderBy => {
             name("TWO_NAMES", controls.order_by.clone(), controls.order_by_bytes.clone())?
         }
@@ -153,6 +155,7 @@ pub(super) fn message(policy: Policy) -> v1::Policy {
         dead_letter_stream,
         dead_letter_stream_bytes,
         protect: policy.protect,
+        no_protect: policy.no_protect.then_some(true),
         // Older programs may keep an empty message as an unknown field, and write it back later.
         controls: policy.uses(Feature::Controls).then_some(controls),
         quotas: policy.uses(Feature::Quotas).then_some(quotas),

@@ -1,10 +1,15 @@
 //! Declaring a group: creating it, or setting some of its options. It writes only what differs.
 //!
-//! *Invariant:* if one worker gives a stream a retention while another one creates a group, that group gets
+//! A declaration never lowers the age at which a stream loses entries: other programs may rely on that history.
+//!
+//! *Invariant before format 18:* if one worker gives a stream a retention while another one creates a group, that group gets
 //! PROTECT or the retention is taken back. Each looks for the other's change after it has made its own.
+
+use std::time::Duration;
 
 use base::Feature;
 use bytes::Bytes;
+use streams::Rules;
 use streams::command::{Command, GroupStart, StreamCommand};
 use streams::policy::{Policy, PolicyOption, PolicyPatch, Retention, Value};
 
@@ -13,7 +18,7 @@ use super::create::ACK_WAIT_MS_DEFAULT;
 use crate::backend::{Answer, Backend};
 use crate::failure::{CallFailure, Code, if_found, name_shown};
 use crate::limits::ITEMS_MAX;
-use crate::policy::difference;
+use crate::policy::{difference, value_text};
 use crate::rights::Operation;
 
 /// What a worker states about its group at each start.
@@ -21,7 +26,8 @@ pub struct Declaration {
     pub patch: PolicyPatch,
     /// Where a new group begins.
     pub start: GroupStart,
-    /// The age at which the stream loses entries that no group needs. 0 removes that limit.
+    /// The age at which the stream loses entries that no group needs. 0 removes that limit. A higher age that is in
+    /// force stays.
     pub keep_finished_ms: Option<u64>,
 }
 
@@ -41,9 +47,8 @@ impl GroupCall {
     pub async fn declare(&self, declaration: Declaration) -> Result<Declared, CallFailure> {
         let Declaration { mut patch, start, keep_finished_ms } = declaration;
         let retention = self.retention().await?;
-        let age_ms = retention.age_ms.unwrap_or(0);
-        let new_age_ms = keep_finished_ms.filter(|ms| *ms != age_ms);
         let mut warnings = Vec::new();
+        let new_age_ms = self.new_age(retention, keep_finished_ms, &mut warnings).await?;
 
         if keep_finished_ms.is_some_and(|ms| ms > 0) {
             patch = protecting(&patch)?;
@@ -63,18 +68,85 @@ impl GroupCall {
                 // Another worker has just created the group.
                 None => self.status().await?.policy,
             };
-            let policy = self.adapt(present, &patch).await?;
-            warnings.extend(risks(&policy, &patch, retention));
+            let policy = self.adapt(present.clone(), &patch).await?;
+            warnings.extend(changes(&present.unwrap_or_default(), &policy));
+            warnings.extend(risks(
+                &policy,
+                &patch,
+                retention,
+                Rules::of(self.backend.shards.format()),
+            ));
         }
         if let Some(new_age_ms) = new_age_ms {
-            self.change_age(age_ms, new_age_ms).await.map_err(CallFailure::after_changes)?;
+            self.change_age(retention.age_ms.unwrap_or(0), new_age_ms)
+                .await
+                .map_err(CallFailure::after_changes)?;
+            if !is_new || retention.age_ms.is_some() {
+                warnings.push(format!(
+                    "changed the stream's age limit from {} to {}",
+                    age_text(retention.age_ms),
+                    age_text(Some(new_age_ms))
+                ));
+            }
         }
         Ok(Declared { is_new, warnings })
     }
 
     async fn retention(&self) -> Result<Retention, CallFailure> {
         let stream = if_found(self.backend.stream(&self.key).await)?;
-        Ok(stream.map(|it| it.retention).unwrap_or_default())
+        match stream {
+            Some(stream) => Ok(stream.retention),
+            None => self.retention_of_prefix().await,
+        }
+    }
+
+    /// The retention that the stream has without one of its own.
+    async fn retention_of_prefix(&self) -> Result<Retention, CallFailure> {
+        if !self.backend.shards.format().has(Feature::Defaults) {
+            return Ok(Retention::default());
+        }
+        let all = self.backend.list_defaults().await?;
+        let longest = all
+            .iter()
+            .filter(|it| self.key.starts_with(&it.prefix))
+            .max_by_key(|it| it.prefix.len());
+        Ok(longest.map(|it| it.retention).unwrap_or_default())
+    }
+
+    /// The age that the stream must get; `None` if it has the wanted one, or a higher one that stays.
+    async fn new_age(
+        &self,
+        retention: Retention,
+        wanted_ms: Option<u64>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<u64>, CallFailure> {
+        let Some(wanted_ms) = wanted_ms.filter(|ms| *ms != retention.age_ms.unwrap_or(0)) else {
+            return Ok(None);
+        };
+        let Some(age_ms) = retention.age_ms else { return Ok(Some(wanted_ms)) };
+        // A stream that loses its only limit gets the retention of its prefix.
+        let is_only_limit = retention.bytes.or(retention.entries).is_none();
+        let resulting_ms = match wanted_ms {
+            0 if is_only_limit => self.retention_of_prefix().await?.age_ms,
+            0 => None,
+            ms => Some(ms),
+        };
+        match resulting_ms {
+            Some(resulting_ms) if resulting_ms <= age_ms => {
+                let remedy = match wanted_ms {
+                    0 => {
+                        "Its prefix has an age, too; `weir stream defaults` changes that".to_owned()
+                    }
+                    _ => format!(
+                        "To remove older entries, run `weir stream set --stream {} --keep-for {wanted_ms}ms`",
+                        name_shown(&self.key)
+                    ),
+                };
+                warnings.push(format!("`keep_finished` is not applied: the stream keeps entries for {}, and a declaration never lowers that. {remedy}", age_text(Some(age_ms))));
+                Ok(None)
+            }
+            Some(_) | None => Ok(Some(wanted_ms)),
+        }
     }
 
     async fn change_age(&self, old_ms: u64, new_ms: u64) -> Result<(), CallFailure> {
@@ -99,10 +171,10 @@ impl GroupCall {
         Ok(())
     }
 
-    /// Looks for another group of the stream that lacks PROTECT. If there is one, returns a refusal that names
-    /// it.
+    /// Before format 18, looks for another group of the stream that lacks PROTECT. If there is one, returns a refusal
+    /// that names it.
     async fn check_other_groups(&self) -> Result<Option<CallFailure>, CallFailure> {
-        let mut next = Some(Bytes::new());
+        let mut next = (!self.backend.shards.format().has(Feature::NoProtect)).then(Bytes::new);
         while let Some(from) = next {
             let page = self.backend.groups(&self.key, from, ITEMS_MAX.into()).await;
             let Some(page) = if_found(page)? else { break };
@@ -130,10 +202,15 @@ impl GroupCall {
         retention: Retention,
         warnings: &mut Vec<String>,
     ) -> Result<bool, CallFailure> {
-        let base = Policy { protect: retention.is_set(), ..first_policy() };
+        let needs_protect = !self.backend.shards.format().has(Feature::NoProtect);
+        let base = Policy { protect: needs_protect && retention.is_set(), ..first_policy() };
         let needed = patched(&self.key, &base, patch);
         let is_new = self.ensure_with_dead_letters(needed, patch, start, warnings).await?;
-        if is_new && !patch.names(PolicyOption::Protect) && self.retention().await? != retention {
+        if is_new
+            && needs_protect
+            && !patch.names(PolicyOption::Protect)
+            && self.retention().await? != retention
+        {
             self.adapt(self.status().await?.policy, &protecting(patch)?).await?;
         }
         Ok(is_new)
@@ -200,15 +277,32 @@ impl GroupCall {
     }
 }
 
+fn age_text(age_ms: Option<u64>) -> String {
+    age_ms.filter(|ms| *ms > 0).map_or("none".to_owned(), |ms| {
+        humantime::format_duration(Duration::from_millis(ms)).to_string()
+    })
+}
+
+/// A line for each option that a declaration has changed. Another worker or an operator may have set the old value.
+fn changes(before: &Policy, after: &Policy) -> impl Iterator<Item = String> {
+    let changed = PolicyOption::ALL.iter().filter(move |it| before.get(**it) != after.get(**it));
+    changed.map(move |option| {
+        let [old, new] = [before, after]
+            .map(|it| it.get(*option).map_or("none".to_owned(), |value| value_text(&value)));
+        format!("changed `{}` from {old} to {new}", option.row().name)
+    })
+}
+
 /// Warnings about the options that an existing group lacks and a new group would have. An option that the
 /// patch names gets no warning.
-fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention) -> Vec<String> {
+fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention, rules: Rules) -> Vec<String> {
     let lacks = |option| policy.get(option).is_none() && !patch.names(option);
     let mut warnings = Vec::new();
     if lacks(PolicyOption::DeadLetter) {
         warnings.push(REJECTED_STAY.to_owned());
     }
-    if lacks(PolicyOption::Protect) && retention.is_set() {
+    if lacks(PolicyOption::Protect) && retention.is_set() && !Policy::protects(Some(policy), rules)
+    {
         warnings.push(
             "the group lacks `protect`, so the stream's retention may remove unfinished entries"
                 .into(),
@@ -222,9 +316,9 @@ fn first_policy() -> Policy {
     Policy { ack_wait_ms: Some(ACK_WAIT_MS_DEFAULT), ..Policy::default() }
 }
 
-/// Returns `patch` with PROTECT added. Fails if `patch` clears that option.
+/// Returns `patch` with PROTECT added. Fails if `patch` sets NOPROTECT.
 fn protecting(patch: &PolicyPatch) -> Result<PolicyPatch, CallFailure> {
-    if patch.names(PolicyOption::Protect) && !patch.values().protect {
+    if patch.values().no_protect {
         let message = "removing only finished entries needs `protect`";
         return Err(CallFailure::invalid("GROUP_NOT_PROTECTED", message));
     }

@@ -2,20 +2,13 @@
 //! consumers have been idle.
 
 use streams::controls::{Holds, Pause};
+use streams::jobs::is_worker_gone;
 use streams::reply::{ConsumerInfo, GroupStatus};
 
-/// A consumer may count as gone once it has been idle for this time. A worker that waits for entries takes
-/// them much sooner.
-const SILENT_MS_MAX: u64 = 5000;
-
-/// Whether the group has no consumer, or has entries to deliver that none of its consumers asks for. An
-/// idle consumer with pending entries counts as busy with them until the group's ACKWAIT is over.
+/// Whether the group has no consumer, or has entries to deliver that none of its consumers asks for.
 pub fn has_no_worker(group: &GroupStatus, holds: &Holds, consumers: &[ConsumerInfo]) -> bool {
     let ack_wait_ms = group.policy.as_ref().and_then(|policy| policy.ack_wait_ms);
-    let is_gone = |consumer: &ConsumerInfo| {
-        let is_in_time = ack_wait_ms.is_none_or(|ms| consumer.idle_ms < ms);
-        consumer.idle_ms >= SILENT_MS_MAX && !(consumer.pending_count > 0 && is_in_time)
-    };
+    let is_gone = |it: &ConsumerInfo| is_worker_gone(it.idle_ms, it.pending_count > 0, ack_wait_ms);
     consumers.is_empty() || has_entries_ready(group, holds) && consumers.iter().all(is_gone)
 }
 

@@ -99,7 +99,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_retention_held",
-        help: "1 for a pending entry that has held back retention for longer than its period; up to 100.",
+        help: "1 for the first unfinished job of a group that keeps its stream at twice a limit of its retention; up to 100.",
         source: Source::Obstacles(ObstacleKind::HoldsRetention),
     },
     Metric {

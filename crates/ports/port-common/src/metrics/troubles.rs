@@ -117,7 +117,7 @@ impl Troubles {
                     " has lost entries: a trim or a deletion has removed {count} that it had not handled"
                 )
         };
-        let next_step = "raise the retention, or set PROTECT. Only a backup has those entries";
+        let next_step = "trim with ACKED, or use a retention instead, and keep the group protected. Only a backup has those entries";
         let mut all = of_groups(ProblemKind::EntriesLost, self.losses.iter().map(lost), next_step);
 
         let full = BTreeSet::from_iter(full.chain(self.refusing())).into_iter();

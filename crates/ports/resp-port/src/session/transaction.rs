@@ -355,7 +355,7 @@ impl ExecReply {
     ) -> Option<Cow<'static, str>> {
         // Like DISKFULL, FULL and OOM stay the code of the error: clients retry by them.
         if let Reply::Refused(refusal) = reply
-            && refusal.is_limit()
+            && (refusal.is_limit() || refusal.is_failed_condition())
             && !matches!(
                 refusal,
                 Refusal::BacklogFull { .. }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
 use port_common::backend::Backend;
 use port_common::entry_json::Text;
-use port_common::failure::{CallFailure, Outcome};
+use port_common::failure::{CallFailure, Code, Outcome, REQUEST_ID_REUSED, SCHEDULED_DIFFERS};
 use port_common::rights::Operation;
 use serde_json::json;
 use streams::schedule::{Naming, Schedule, When};
@@ -17,7 +17,7 @@ use super::request::Submission;
 use super::response;
 use crate::params::{self, Params};
 
-pub(super) const PARAMS: &[&str] = &["delay_ms", "time_ms"];
+pub(super) const PARAMS: &[&str] = &["first_wins", "delay_ms", "time_ms"];
 
 /// The length is limited because a stream keeps request ids in memory.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
@@ -45,29 +45,32 @@ pub(super) async fn run(
     let body = request.site.receive(body).await?;
     let entries = Entries::of_json(&body.bytes, request.site.settings.entry_bytes_max)?;
     let format = backend.shards.format();
+    let first_wins = params.flag("first_wins")?;
     let caller = &request.client.caller;
     let count = entries.all.len();
-    let producer = idempotency_key.map(|it| match &caller.token {
-        Some(token) => RequestName {
-            former_name: None,
-            ..producer(format, token.holder().as_bytes(), it, count)
-        },
-        None => producer(format, caller.name(), it, count),
+    let holder = caller.token.as_ref().map(|token| token.holder());
+    let user = holder.as_ref().map_or(caller.name(), String::as_bytes);
+    let with_count = idempotency_key.map(|it| match producer_with_count(format, user, it, count) {
+        name if caller.token.is_some() => RequestName { former_name: None, first_wins, ..name },
+        name => RequestName { first_wins, ..name },
     });
     let key = request.names.key;
     if let Some(when) = when {
-        let naming = match producer {
+        let naming = match with_count {
             Some(request) if format.has(Feature::ScheduleGuards) => Naming::Request(request.name),
             Some(request) => Naming::Given(request.name),
             None => Naming::Made,
         };
         let schedule =
             Schedule { key, when, naming, no_overlap: false, fields: entries.into_scheduled()? };
-        let name = append::schedule(&backend, schedule, None).await?;
+        let name = schedule_once(&backend, schedule, first_wins).await?;
         return Ok(response::json(StatusCode::OK, json!({ "name": Text(&name) }).to_string()));
     }
     let Entries { all, is_list } = entries;
     let last_id = expected_id(&backend, &key, &allowed_ids).await?;
+    let producer = with_count
+        .zip(idempotency_key)
+        .map(|(with_count, it)| producer(format, user, it, with_count));
     let answers = append::run(&backend, &key, all, producer, last_id).await;
     if is_list {
         return Ok(respond_to_list(&answers));
@@ -76,9 +79,31 @@ pub(super) async fn run(
     Ok(response::json(StatusCode::OK, json!({ "id": id.to_string() }).to_string()))
 }
 
+/// Schedules an entry, whose name stands for its `Idempotency-Key`, if it has one.
+async fn schedule_once(
+    backend: &Backend,
+    schedule: Schedule,
+    first_wins: bool,
+) -> Result<Bytes, CallFailure> {
+    let name = schedule.naming.name().cloned();
+    match append::schedule(backend, schedule, None).await {
+        Err(failure)
+            if first_wins && [SCHEDULED_DIFFERS, REQUEST_ID_REUSED].contains(&failure.reason()) =>
+        {
+            name.ok_or(failure)
+        }
+        Err(failure) if failure.reason() == SCHEDULED_DIFFERS => {
+            let message = "this `Idempotency-Key` has already scheduled another entry; give this request a key of its own";
+            Err(CallFailure::refused(Code::FailedPrecondition, REQUEST_ID_REUSED, message))
+        }
+        outcome => outcome,
+    }
+}
+
 /// When a delayed entry is due.
 fn when(params: &Params) -> Result<Option<When>, CallFailure> {
-    match (params.number("delay_ms")?, params.number("time_ms")?, params.iter().count()) {
+    let stated_count = params.iter().filter(|(name, _)| *name != "first_wins").count();
+    match (params.number("delay_ms")?, params.number("time_ms")?, stated_count) {
         (None, None, 0) => Ok(None),
         (Some(ms), None, _) => Ok(Some(When::InMs(ms))),
         (None, Some(ms), _) => Ok(Some(When::AtMs(ms))),
@@ -136,19 +161,39 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {
 }
 
 /// Each `Idempotency-Key` is a producer of its own, so that no other request can crowd its entries out
-/// of a producer's ids. Those ids are positions in the list, so the length is part of the name: the rest
-/// of a list, sent again, must not be taken for its beginning.
+/// of a producer's ids. A stream may still remember the request under the name `with_count`.
+fn producer(
+    format: Format,
+    user: &[u8],
+    idempotency_key: &[u8],
+    with_count: RequestName,
+) -> RequestName {
+    if !format.has(Feature::ComparedRequests) {
+        return with_count;
+    }
+    let name =
+        [format!("http-key:{}:", user.len()).as_bytes(), user, idempotency_key].concat().into();
+    RequestName { name, former_name: Some(with_count.name), ..with_count }
+}
+
+/// The name of a scheduled entry, and before format 18 of any request. It includes the number of entries, because a
+/// stream didn't remember that number: the rest of a list, sent again, must not be taken for its beginning.
 ///
 /// Keys count for each user. Before format 12 all users shared them, and what a stream remembers from
 /// that time still counts for everybody.
-fn producer(format: Format, user: &[u8], idempotency_key: &[u8], count: usize) -> RequestName {
+fn producer_with_count(
+    format: Format,
+    user: &[u8],
+    idempotency_key: &[u8],
+    count: usize,
+) -> RequestName {
     let shared = [format!("http:{count}:").as_bytes(), idempotency_key].concat().into();
     if !format.has(Feature::FormerProducers) {
-        return RequestName { name: shared, former_name: None };
+        return RequestName { name: shared, former_name: None, first_wins: false };
     }
     let prefix = format!("http-user:{count}:{}:", user.len());
     let name = [prefix.as_bytes(), user, idempotency_key].concat().into();
-    RequestName { name, former_name: Some(shared) }
+    RequestName { name, former_name: Some(shared), first_wins: false }
 }
 
 fn respond_to_list(answers: &[Answer]) -> Response {
@@ -183,13 +228,15 @@ mod tests {
 
     #[test]
     fn users_share_no_key_but_each_finds_those_from_before_the_upgrade() {
-        let newest =
-            |user: &str, key: &str| producer(Format::NEWEST, user.as_ref(), key.as_ref(), 1);
+        let newest = |user: &str, key: &str| {
+            let with_count = producer_with_count(Format::NEWEST, user.as_ref(), key.as_ref(), 1);
+            producer(Format::NEWEST, user.as_ref(), key.as_ref(), with_count)
+        };
         assert_ne!(newest("ann", "7").name, newest("bob", "7").name);
         assert_ne!(newest("ann", "a7").name, newest("anna", "7").name);
-        let earlier = producer(Format::FIRST, b"bob", b"7", 1);
-        assert_eq!(earlier, RequestName { name: "http:1:7".into(), former_name: None });
-        assert_eq!(newest("ann", "7").former_name, Some(earlier.name));
+        assert_eq!(newest("ann", "7").former_name.unwrap(), "http-user:1:3:ann7");
+        let earliest = producer_with_count(Format::FIRST, b"bob", b"7", 1);
+        assert_eq!((earliest.name, earliest.former_name), ("http:1:7".into(), None));
     }
 
     #[tokio::test]

@@ -24,6 +24,7 @@ struct Policy {
     deliveries_max: u64,
     dead_letter_stream: String,
     protect: bool,
+    no_protect: Option<bool>,
     controls: Option<Controls>,
     quotas: Option<Quotas>,
     job_options: Option<JobOptions>,
@@ -76,6 +77,8 @@ impl Policy {
             (PolicyOption::DeadLetter, name(self.dead_letter_stream)),
             (PolicyOption::Protect, self.protect.then_some(Value::Flag)),
         ];
+        stated
+            .extend(self.no_protect.map(|it| (PolicyOption::NoProtect, it.then_some(Value::Flag))));
         if let Some(controls) = self.controls {
             stated.extend([
                 (PolicyOption::OrderBy, name(controls.order_by)),

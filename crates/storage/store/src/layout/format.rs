@@ -27,7 +27,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 11;
+pub(crate) const NEWEST: u8 = 12;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -35,7 +35,9 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::RulesV17) {
+    if format.has(Feature::RulesV18) {
+        12
+    } else if format.has(Feature::RulesV17) {
         11
     } else if format.has(Feature::RulesV16) {
         10

@@ -1,4 +1,5 @@
-//! Reads entries from a table. The first line names the columns, every other row is an entry.
+//! Reads entries from a table. The first line names the columns, and every other row is an entry. A row that repeats
+//! the header begins a further file, as after `cat`.
 //!
 //! The CSV library accepts and misreads some malformed input, such as an unclosed quote or text
 //! after a closing one. `Strict` refuses it and names the line.
@@ -9,17 +10,39 @@ use std::io::{self, BufRead, Chain, Cursor, Read};
 use bytes::Bytes;
 use csv::ByteRecord;
 
+use super::decode::BYTE_ORDER_MARK;
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError};
 use super::record::{Place, Record, Records};
-use crate::out;
+use crate::cli::Quoting;
 
 /// The separators that are detected in the first line. A tab wins over the others, because column
 /// names contain no tabs.
 const SEPARATORS: [u8; 4] = *b"\t,;|";
 
-/// The most bytes of a value that a warning repeats.
-const SHOWN_BYTES_MAX: usize = 40;
+/// What the user has said about a table.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Layout {
+    pub(super) separator: Option<u8>,
+    pub(super) header_line: Option<u64>,
+    pub(super) quoting: Option<Quoting>,
+}
+
+impl Layout {
+    fn has_quotes(self) -> bool {
+        self.quoting != Some(Quoting::Text)
+    }
+}
+
+/// How a row is written.
+#[derive(Clone, Copy, Default)]
+struct RowForm {
+    /// Its first line.
+    line: u64,
+    has_quoted_value: bool,
+    /// Whether any value has the space behind its separator that the header has there. `None` if no value shows that.
+    has_space: Option<bool>,
+}
 
 /// The rows of a table after its header.
 pub(super) struct Table<R> {
@@ -27,40 +50,28 @@ pub(super) struct Table<R> {
     /// The columns' names. A column with an empty name must have no values.
     names: Vec<Bytes>,
     row: ByteRecord,
-    /// The line of the header, until the first entry has been read.
-    header_line: Option<u64>,
+    header: RowForm,
+    /// Whether the first row has yet to show that the header is no title.
+    may_be_title: bool,
 }
 
 impl<R: BufRead> Table<R> {
-    pub(super) fn new(mut input: R, mut separator: Option<u8>) -> Result<Self, InputError> {
-        let mut line = 1;
-        let mut was_return = false;
-        let head = loop {
-            let head = first_line(&mut input, separator).map_err(|flaw| flaw.at(line))?;
-            // Excel writes the separator into a line before the header, for example `sep=;`.
-            match head.strip_suffix(b"\n").or(head.strip_suffix(b"\r")).unwrap_or(&head) {
-                [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', hint] => {
-                    separator = separator.or(Some(*hint))
-                }
-                text if text.trim_ascii().is_empty() && !head.is_empty() => {}
-                _ => break head,
-            }
-            // The line feed of a CR LF does not count as another line.
-            let completes_line_end = was_return && head == b"\n";
-            if !completes_line_end {
-                line += 1;
-            }
-            was_return = head.ends_with(b"\r");
-        };
-        let found = match separator {
+    pub(super) fn new(mut input: R, mut layout: Layout) -> Result<Self, InputError> {
+        let (head, line) = find_header(&mut input, &mut layout)?;
+        if head.is_empty() && layout.header_line > Some(1) {
+            return Err(Flaw::NoHeader.at(line));
+        }
+        let found = match layout.separator {
             Some(separator) => Some(separator),
-            None => separator_of(&head).map_err(|flaw| flaw.at(line))?,
+            None => separator_of(&head, layout).map_err(|flaw| flaw.at(line))?,
         };
         let separator = found.unwrap_or(b',');
         let strict = Strict {
             is_spaced: is_spaced(&head, separator),
             separator,
             is_sure: found.is_some(),
+            quoting: layout.quoting,
+            has_quoted_tab: false,
             input: Cursor::new(head).chain(input),
             line,
             position: Position::Record,
@@ -74,13 +85,64 @@ impl<R: BufRead> Table<R> {
             .has_headers(false)
             .flexible(true)
             .delimiter(separator)
+            .quoting(layout.has_quotes())
             .from_reader(strict);
         let mut row = ByteRecord::new();
         read_row(&mut reader, &mut row)?;
+        let header = reader.get_mut().open_rows.pop_front().unwrap_or_default();
         reader.get_mut().open_rows.clear();
         let names = row.iter().map(|name| text(name.trim_ascii())).collect::<Result<_, _>>();
         let names = names.map_err(|flaw| flaw.at(line))?;
-        Ok(Self { reader, names, row, header_line: Some(line) })
+        Ok(Self { reader, names, row, header, may_be_title: layout.header_line.is_none() })
+    }
+
+    /// Whether the current row is the header of a further file with the same columns.
+    fn repeats_header(&self, form: RowForm) -> Result<bool, Flaw> {
+        // Behind a byte-order mark, the library takes the quotes of the first name for text.
+        let marked = self.row.get(0).and_then(|it| it.strip_prefix(BYTE_ORDER_MARK));
+        let first = marked
+            .map(|it| it.strip_prefix(b"\"").and_then(|it| it.strip_suffix(b"\"")).unwrap_or(it));
+        let values = first
+            .into_iter()
+            .chain(self.row.iter().skip(first.iter().len()))
+            .map(<[u8]>::trim_ascii);
+        let values = values.filter(|it| !it.is_empty());
+        let names = || self.names.iter().map(|it| &it[..]).filter(|it| !it.is_empty());
+        if !values.clone().eq(names()) {
+            let is_reordered = values.clone().count() == names().count()
+                && names().all(|name| values.clone().any(|it| it.eq_ignore_ascii_case(name)));
+            return if marked.is_some() || is_reordered {
+                Err(Flaw::OtherHeader)
+            } else {
+                Ok(false)
+            };
+        }
+        match (marked, names().count()) {
+            (None, 1) if form.has_quoted_value && !self.header.has_quoted_value => Ok(false),
+            (None, 1) => Err(Flaw::HeaderOrValue),
+            _ => Ok(true),
+        }
+    }
+
+    /// Refuses a header that looks like a title, judging by the first row. A title with fewer columns than its table makes
+    /// that row too long, so this is about titles such as `Sales` above one column, or `Sales, March` above two.
+    fn check_header(&self, first_row: RowForm) -> Result<(), InputError> {
+        let reads_as_prose = self.names.len() == 1 || self.reader.get_ref().is_spaced;
+        let stands_apart =
+            first_row.line > self.header.line + 1 || first_row.has_space == Some(false);
+        if reads_as_prose && stands_apart {
+            return Err(Flaw::MayBeTitle { next_line: first_row.line }.at(self.header.line));
+        }
+        // Years above figures are names. A number above a word, as in `Account,12345`, is not, nor is a line of numbers.
+        let is_above_word = |(name, value): (&Bytes, &[u8])| {
+            is_number(name) && value.iter().any(u8::is_ascii_alphabetic) && !is_number(value)
+        };
+        if self.names.iter().all(|it| is_number(it))
+            || self.names.iter().zip(&self.row).any(is_above_word)
+        {
+            return Err(Flaw::NumberAsName { line: self.header.line }.at(self.header.line));
+        }
+        Ok(())
     }
 
     /// The current row as the fields of an entry.
@@ -109,27 +171,58 @@ impl<R: BufRead> Records for Table<R> {
             if !read_row(&mut self.reader, &mut self.row)? {
                 return Ok(None);
             }
-            let (line, is_quoted) = self.reader.get_mut().open_rows.pop_front().unwrap_or_default();
+            let form = self.reader.get_mut().open_rows.pop_front().unwrap_or_default();
+            let line = form.line;
             // Spreadsheets write an empty row as separators only. An empty value in quotes is
             // intended.
-            if !is_quoted && self.row.iter().all(|value| value.trim_ascii().is_empty()) {
+            if !form.has_quoted_value && self.row.iter().all(|value| value.trim_ascii().is_empty())
+            {
+                continue;
+            }
+            if self.repeats_header(form).map_err(|flaw| flaw.at(line))? {
                 continue;
             }
             let fields = self.fields().map_err(|flaw| flaw.at(line))?;
-            // A title above several columns makes their rows too long, which is an error.
-            if let (Some(header_line), [(name, value)]) = (self.header_line.take(), &fields[..])
-                && line > header_line + 1
-            {
-                out::note(format!(
-                    "warning: {:?} in line {header_line} is taken for the header, and {:?} for the first value. \
-                     If that line is a title, remove it",
-                    String::from_utf8_lossy(name),
-                    String::from_utf8_lossy(&value[..value.len().min(SHOWN_BYTES_MAX)]),
-                ));
+            if std::mem::take(&mut self.may_be_title) {
+                self.check_header(form)?;
             }
             return Ok(Some(Record { place: Place::Line(line), id: None, fields }));
         }
     }
+}
+
+/// Reads up to the end of the header. Returns the header and its line, and notes a separator that a line above it names.
+fn find_header(
+    input: &mut impl BufRead,
+    layout: &mut Layout,
+) -> Result<(Vec<u8>, u64), InputError> {
+    let mut line = 1;
+    let mut was_return = false;
+    loop {
+        let is_skipped = Some(line) < layout.header_line;
+        // A title may have a quote without a partner.
+        let of_line =
+            if is_skipped { Layout { quoting: Some(Quoting::Text), ..*layout } } else { *layout };
+        let head = first_line(input, of_line).map_err(|flaw| flaw.at(line))?;
+        // Excel writes the separator into a line before the header, for example `sep=;`.
+        match head.strip_suffix(b"\n").or(head.strip_suffix(b"\r")).unwrap_or(&head) {
+            [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', hint] => {
+                layout.separator = layout.separator.or(Some(*hint))
+            }
+            text if (is_skipped || text.trim_ascii().is_empty()) && !head.is_empty() => {}
+            _ => return Ok((head, line)),
+        }
+        // The line feed of a CR LF does not count as another line.
+        let completes_line_end = was_return && head == b"\n";
+        if !completes_line_end {
+            line += 1;
+        }
+        was_return = head.ends_with(b"\r");
+    }
+}
+
+fn is_number(value: &[u8]) -> bool {
+    str::from_utf8(value).is_ok_and(|it| it.trim().parse().is_ok_and(f64::is_finite))
 }
 
 fn text(value: &[u8]) -> Result<Bytes, Flaw> {
@@ -156,26 +249,26 @@ fn read_row(
 /// Tracks quotes in a line whose separator may be unknown. A quote opens a quoted value only at the
 /// value's beginning.
 struct Quotes {
-    separator: Option<u8>,
+    layout: Layout,
     is_open: bool,
     /// A value begins here, or a quoted value continues after a doubled quote.
     may_open: bool,
 }
 
 impl Quotes {
-    fn new(separator: Option<u8>) -> Self {
-        Self { separator, is_open: false, may_open: true }
+    fn new(layout: Layout) -> Self {
+        Self { layout, is_open: false, may_open: true }
     }
 
     /// Processes a byte. Returns whether it is part of a quoted value, its quotes included.
     fn take(&mut self, byte: u8) -> bool {
         let was_open = self.is_open;
-        if byte == b'"' {
+        if byte == b'"' && self.layout.has_quotes() {
             self.is_open = !was_open && self.may_open;
             self.may_open = was_open;
             return was_open || self.is_open;
         }
-        let separates = match self.separator {
+        let separates = match self.layout.separator {
             Some(separator) => byte == separator,
             None => SEPARATORS.contains(&byte),
         };
@@ -185,9 +278,9 @@ impl Quotes {
 }
 
 /// Reads up to and including the first line end outside of quotes.
-fn first_line(input: &mut impl BufRead, separator: Option<u8>) -> Result<Vec<u8>, Flaw> {
+fn first_line(input: &mut impl BufRead, layout: Layout) -> Result<Vec<u8>, Flaw> {
     let mut line = Vec::new();
-    let mut quotes = Quotes::new(separator);
+    let mut quotes = Quotes::new(layout);
     while let Some(byte) = input.fill_buf()?.first().copied() {
         input.consume(1);
         line.push(byte);
@@ -203,8 +296,8 @@ fn first_line(input: &mut impl BufRead, separator: Option<u8>) -> Result<Vec<u8>
 }
 
 /// Detects the separator in the first line. `None` if the line has a single column.
-fn separator_of(head: &[u8]) -> Result<Option<u8>, Flaw> {
-    let mut quotes = Quotes::new(None);
+fn separator_of(head: &[u8], layout: Layout) -> Result<Option<u8>, Flaw> {
+    let mut quotes = Quotes::new(layout);
     let unquoted: Vec<u8> = head.iter().copied().filter(|byte| !quotes.take(*byte)).collect();
     let mut found = SEPARATORS.into_iter().filter(|separator| unquoted.contains(separator));
     match (found.next(), found.next()) {
@@ -231,14 +324,16 @@ struct Strict<R> {
     /// The separator was named or detected. Otherwise it is the default, a comma.
     is_sure: bool,
     is_spaced: bool,
+    quoting: Option<Quoting>,
+    /// The last quoted value has a tab.
+    has_quoted_tab: bool,
     position: Position,
     line: u64,
     /// The line in which the last quoted value begins.
     quote_line: u64,
     was_return: bool,
-    /// For each row that the library has not returned yet: its first line, and whether it has a
-    /// quoted value.
-    open_rows: VecDeque<(u64, bool)>,
+    /// The rows that the library has not returned yet.
+    open_rows: VecDeque<RowForm>,
     /// The remaining bytes of the limit for one row.
     bytes_left: u64,
     /// Why reading has stopped. The library gets only an `io::Error` in its place.
@@ -275,16 +370,23 @@ impl<R: Read> Strict<R> {
         }
         self.was_return = byte == b'\r';
         if position == Position::Record && !is_end {
-            self.open_rows.push_back((line, false));
+            self.open_rows.push_back(RowForm { line, ..RowForm::default() });
             self.bytes_left = ENTRY_BYTES_MAX;
         }
         self.bytes_left = self.bytes_left.checked_sub(1).ok_or_else(|| match position {
             Position::Quoted => self.unclosed_quote(),
             _ => Flaw::LongRow.at(line),
         })?;
+        if position == Position::Space
+            && !is_end
+            && byte != self.separator
+            && let Some(row) = self.open_rows.back_mut()
+        {
+            row.has_space = row.has_space.max(Some(byte == b' '));
+        }
         self.position = match position {
             Position::Quoted if byte == b'"' => Position::Quote,
-            Position::Quoted => Position::Quoted,
+            Position::Quoted => self.check_quoted(byte).map(|()| Position::Quoted)?,
             Position::Quote if byte == b'"' => Position::Quoted,
             _ if is_end => Position::Record,
             _ if byte == self.separator => {
@@ -299,10 +401,13 @@ impl<R: Read> Strict<R> {
                 return Ok(false);
             }
             Position::Quote => return Err(Flaw::TextAfterQuote.at(line)),
-            Position::Record | Position::Value | Position::Space if byte == b'"' => {
+            Position::Record | Position::Value | Position::Space
+                if byte == b'"' && self.quoting != Some(Quoting::Text) =>
+            {
                 self.quote_line = line;
-                if let Some((_, is_quoted)) = self.open_rows.back_mut() {
-                    *is_quoted = true;
+                self.has_quoted_tab = false;
+                if let Some(row) = self.open_rows.back_mut() {
+                    row.has_quoted_value = true;
                 }
                 Position::Quoted
             }
@@ -312,6 +417,19 @@ impl<R: Read> Strict<R> {
             _ => Position::Plain,
         };
         Ok(true)
+    }
+
+    /// Spreadsheets quote values in tab-separated text, and most other programs don't. A value with both a tab and a line
+    /// end is more likely a few rows between two stray quotes.
+    fn check_quoted(&mut self, byte: u8) -> Result<(), InputError> {
+        self.has_quoted_tab |= byte == b'\t';
+        let joins_rows =
+            self.separator == b'\t' && self.has_quoted_tab && self.line > self.quote_line;
+        if joins_rows && self.quoting.is_none() {
+            Err(Flaw::QuoteJoinsRows.at(self.quote_line))
+        } else {
+            Ok(())
+        }
     }
 
     fn unclosed_quote(&self) -> InputError {
@@ -367,13 +485,74 @@ mod tests {
     use super::*;
 
     fn table(text: &str) -> (String, Option<String>) {
-        match Table::new(text.as_bytes(), None) {
+        match Table::new(text.as_bytes(), Layout::default()) {
             Ok(mut table) => {
                 let (records, error) = all(&mut table);
                 (text_of(&records), error)
             }
             Err(error) => (String::new(), Some(error.to_string())),
         }
+    }
+
+    fn read_as(text: &str, layout: Layout) -> (String, Option<String>) {
+        let (records, error) = all(&mut Table::new(text.as_bytes(), layout).unwrap());
+        (text_of(&records), error)
+    }
+
+    #[track_caller]
+    fn assert_refused(text: &str, start: &str) {
+        let (_, error) = read_as(text, Layout::default());
+        assert!(error.as_ref().is_some_and(|it| it.starts_with(start)), "{text:?}: {error:?}");
+    }
+
+    #[test]
+    fn stray_quotes_in_tab_separated_text_join_no_rows() {
+        let text = "id\tsize\n1\t\"small\n2\tplain\n3\t5\"\n";
+        assert_refused(text, "line 2: the quote that begins a value here would join several rows");
+        let with = |quoting| read_as(text, Layout { quoting: Some(quoting), ..Layout::default() });
+        assert_eq!(
+            with(Quoting::Text),
+            ("id=1 size=\"small\nid=2 size=plain\nid=3 size=5\"".into(), None)
+        );
+        assert_eq!(with(Quoting::Csv), ("id=1 size=small\n2\tplain\n3\t5".into(), None));
+        let of_spreadsheet = read_as("id\tnote\n1\t\"two\nlines\"\n", Layout::default());
+        assert_eq!(of_spreadsheet, ("id=1 note=two\nlines".into(), None));
+    }
+
+    #[test]
+    fn the_header_of_a_second_file_becomes_no_entry() {
+        for header in ["a,b", "\u{feff}a,b", "\"a\",\"b\"", "\u{feff}\"a\",\"b\"", "a,b,"] {
+            let text = format!("a,b\n1,2\n{header}\r\n3,4\n");
+            assert_eq!(
+                read_as(&text, Layout::default()),
+                ("a=1 b=2\na=3 b=4".into(), None),
+                "{header}"
+            );
+        }
+        assert_refused("a,b\n1,2\nb,a\n4,3\n", "line 3: a second file begins here");
+        assert_refused("a,b\n1,2\n\u{feff}c,d\n4,3\n", "line 3: a second file begins here");
+        assert_refused("word\nx\nword\n", "line 3: this row repeats the header");
+        assert_eq!(read_as("word\n\"word\"\n", Layout::default()), ("word=word".into(), None));
+    }
+
+    #[test]
+    fn a_title_becomes_no_header() {
+        for (text, header_line) in [
+            ("Sales, March\na,b\n1,2\n", 2),
+            ("Sales, March\r\n\r\na, b\r\n1, 2\r\n", 3),
+            ("The 5\" \"pipes, March\n\na,b\n1,2\n", 3),
+        ] {
+            assert_refused(text, "line 1: this line may be a title");
+            let layout = Layout { header_line: Some(header_line), ..Layout::default() };
+            assert_eq!(read_as(text, layout), ("a=1 b=2".into(), None), "{text:?}");
+        }
+        assert_refused("Sales\n\na\n1\n", "line 1: this line may be a title");
+        assert_refused("Account,12345\ndate,amount\n", "line 1: this line has a number");
+        assert_refused("1,2\n3,4\n", "line 1: this line has a number");
+        assert_eq!(table("country,2020\nPeru,7\n").0, "country=Peru 2020=7");
+        assert_eq!(table("a, b, c\n1,\"2\", 3\n").0, "a=1 b=2 c=3");
+        let confirmed = Layout { header_line: Some(1), ..Layout::default() };
+        assert_eq!(read_as("a, b\n1,2\n", confirmed), ("a=1 b=2".into(), None));
     }
 
     #[test]
@@ -409,7 +588,7 @@ mod tests {
     #[test]
     fn a_quoted_value_keeps_its_lines_and_spaces_and_its_entry_has_the_first_line() {
         let text = "a,b\r\n\" 1\r\n\r\n2\",x\r\n3,4\r\n";
-        let (records, error) = all(&mut Table::new(text.as_bytes(), None).unwrap());
+        let (records, error) = all(&mut Table::new(text.as_bytes(), Layout::default()).unwrap());
         assert_eq!((text_of(&records).as_str(), error), ("a= 1\r\n\r\n2 b=x\na=3 b=4", None));
         assert_eq!(
             records.iter().map(|record| record.place).collect::<Vec<_>>(),
@@ -441,14 +620,15 @@ mod tests {
             assert_eq!(records, before, "{text}");
             assert!(found.as_ref().is_some_and(|it| it.starts_with(error)), "{text}: {found:?}");
         }
-        let mut latin = Table::new(&b"a\nb\n\xe4\n"[..], None).unwrap();
+        let mut latin = Table::new(&b"a\nb\n\xe4\n"[..], Layout::default()).unwrap();
         assert!(all(&mut latin).1.unwrap().starts_with("line 3: \"\\xe4\" is not UTF-8"));
     }
 
     #[test]
     fn a_row_is_returned_at_its_end_without_waiting_for_more_input() {
         for text in [&b"a,b\r\n1,2\r\n"[..], b"a,b\r1,2\r", b"a,b\n1,2\n"] {
-            let mut table = Table::new(io::BufReader::new(Unfinished(text)), None).unwrap();
+            let mut table =
+                Table::new(io::BufReader::new(Unfinished(text)), Layout::default()).unwrap();
             assert_eq!(text_of(&[table.next().unwrap().unwrap()]), "a=1 b=2");
         }
     }

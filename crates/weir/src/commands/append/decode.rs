@@ -5,6 +5,9 @@ use std::io::{self, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_16BE, UTF_16LE};
 
+/// The byte-order mark in UTF-8.
+pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// The most bytes read ahead of the decoder.
 const RAW_BYTES: usize = 16 << 10;
 

@@ -27,7 +27,7 @@ pub(super) enum Flaw {
     #[error("the row has {values} values for {columns} columns")]
     ShortRow { values: usize, columns: usize },
     #[error(
-        "column {column} has the value \"{}\" but no name: the first line must name the columns",
+        "column {column} has the value \"{}\" but no name: the header must name each column. If a title precedes it, name its line with --header-line",
         value.escape_ascii()
     )]
     UnnamedColumn { column: usize, value: Vec<u8> },
@@ -46,9 +46,38 @@ pub(super) enum Flaw {
         shown = .0.escape_ascii()
     )]
     LateSeparator(u8),
-    #[error("text follows a quoted value; write a quote within a value twice")]
+    #[error(
+        "the quote that begins a value here would join several rows: use --quotes text if it is an ordinary character, or \
+         --quotes csv if the value has tabs and line ends"
+    )]
+    QuoteJoinsRows,
+    #[error(
+        "this line may be a title, and not the header: name the header's line with --header-line, such as --header-line {next_line}"
+    )]
+    MayBeTitle { next_line: u64 },
+    #[error(
+        "this line has a number in place of a name, so it may be a title or data. If it is the header, add --header-line {line}; if not, name or add the header"
+    )]
+    NumberAsName { line: u64 },
+    #[error("the input ends before the line that --header-line names")]
+    NoHeader,
+    #[error("the input has only {count} entries, fewer than --skip leaves out")]
+    SkipsTooMany { count: u64 },
+    #[error(
+        "this row repeats the header. Remove it if it begins a second file, and put it in quotes if it is a value"
+    )]
+    HeaderOrValue,
+    #[error(
+        "a second file begins here, whose columns differ from those of the first: load it by itself"
+    )]
+    OtherHeader,
+    #[error(
+        "text follows a quoted value; write a quote within a value twice, or use --quotes text"
+    )]
     TextAfterQuote,
-    #[error("the quoted value that begins here has no end")]
+    #[error(
+        "the quoted value that begins here has no end; use --quotes text if the quote is an ordinary character"
+    )]
     UnclosedQuote,
 
     // In JSON.

@@ -1,43 +1,115 @@
-//! Reads entries from stdin on a thread of its own, up to the first invalid one.
+//! Reads entries from stdin on a thread of its own, up to the first invalid one or a signal to stop. A regular file
+//! is checked as a whole first.
 
-use std::io::{BufRead, BufReader, Cursor, Read};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
+use std::os::fd::AsFd;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::channel::oneshot;
+use futures::future::Shared;
+use futures::{FutureExt, Stream, StreamExt};
 use tokio::sync::mpsc;
 use weir_client::{Append, IdChoice};
 
-use super::csv::Table;
-use super::decode::Decoded;
+use super::csv::{Layout, Table};
+use super::decode::{BYTE_ORDER_MARK, Decoded};
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError};
 use super::json::Json;
 use super::record::{Place, Record, Records};
 use crate::cli;
 use crate::command_error::CommandError;
+use crate::out;
+use crate::runtime::StopSignals;
 use port_common::entry_json::Fields;
 
 /// The most entries that are read ahead of the appends.
 const AHEAD: usize = 1024;
 
-/// Returns the entries of stdin with their places, and a channel for the error that ends them
-/// early.
+/// The exit code of a shell's command that Ctrl-C has ended.
+const INTERRUPTED: u8 = 130;
+
+/// Tells why the entries of stdin have ended.
+pub(super) struct Ending {
+    error: oneshot::Receiver<InputError>,
+    signal: Shared<oneshot::Receiver<()>>,
+}
+
+impl Ending {
+    /// Fails unless the input was read to its end.
+    pub(super) async fn result(self) -> Result<(), CommandError> {
+        tokio::select! {
+            biased;
+            Ok(()) = self.signal => Err(CommandError::with_code(INTERRUPTED, "interrupted")),
+            error = self.error => error.map_or(Ok(()), |error| Err(CommandError::request(error.to_string()))),
+        }
+    }
+}
+
+/// Returns the entries of stdin with their places. Fails if stdin is a regular file with an invalid entry.
 pub(super) fn entries(
     args: &cli::Append,
     entry: Append,
-) -> (impl Stream<Item = (Place, Append)> + use<>, mpsc::Receiver<InputError>) {
+) -> Result<(impl Stream<Item = (Place, Append)> + use<>, Ending), CommandError> {
+    check_file(args).map_err(|error| {
+        CommandError::request(error.to_string()).with_hint("nothing was changed")
+    })?;
+    let signal = first_signal()?.shared();
     let (entries, receiver) = mpsc::channel(AHEAD);
-    let (failed, error) = mpsc::channel(1);
+    let (failed, error) = oneshot::channel();
     let args = args.clone();
     std::thread::spawn(move || {
         if let Err(error) = read(&args, &entry, &entries) {
-            drop(failed.try_send(error));
+            drop(failed.send(error));
         }
     });
     let entries = futures::stream::unfold(receiver, |mut receiver| async move {
         Some((receiver.recv().await?, receiver))
     });
-    (entries, error)
+    Ok((entries.take_until(signal.clone()), Ending { error, signal }))
+}
+
+/// Adds to the error of a load how to go on, if exactly its first `stored_count` entries are stored.
+pub(super) fn resumable(
+    failed: CommandError,
+    args: &cli::Append,
+    stored_count: u64,
+) -> CommandError {
+    let done_count = args.skip + stored_count;
+    if stored_count == 0 || args.keep_ids {
+        return failed;
+    }
+    failed.with_hint(&format!("the first {done_count} entries are stored. To go on without duplicates, repeat the command with --skip {done_count}"))
+}
+
+/// After the first signal to stop, the command waits for the entries that it has sent, so that it can say how far it
+/// has come. A second signal ends it at once.
+fn first_signal() -> Result<oneshot::Receiver<()>, CommandError> {
+    let mut signals = StopSignals::listen()?;
+    let (stop, stopped) = oneshot::channel();
+    tokio::spawn(async move {
+        signals.requested().await;
+        let _ = stop.send(());
+        signals.requested().await;
+        out::error("interrupted again; the last entries that were read may or may not be stored");
+        std::process::exit(INTERRUPTED.into());
+    });
+    Ok(stopped)
+}
+
+/// Reads stdin to its end and rewinds it, if it is a regular file.
+fn check_file(args: &cli::Append) -> Result<(), InputError> {
+    let unreadable = |error| Flaw::Unreadable(error).at(1);
+    let mut file = File::from(std::io::stdin().as_fd().try_clone_to_owned().map_err(unreadable)?);
+    if !file.metadata().map_err(unreadable)?.is_file() {
+        return Ok(());
+    }
+    let start = file.stream_position().map_err(unreadable)?;
+    let mut records = records(args, &file)?;
+    while records.next()?.is_some() {}
+    drop(records);
+    file.seek(SeekFrom::Start(start)).map(drop).map_err(unreadable)
 }
 
 /// Reads the fields of all entries on stdin, for a command that takes the whole input or nothing. Fails if
@@ -48,16 +120,13 @@ pub(super) async fn all(
     too_many: &str,
 ) -> Result<Vec<Fields>, CommandError> {
     let refused = |text: &str| Err(CommandError::request(text).with_hint("nothing was changed"));
-    let (entries, mut error) = entries(args, Append::default());
+    let (entries, ending) = entries(args, Append::default())?;
     let all: Vec<Fields> = entries.take(count_max + 1).map(|(_, it)| it.fields).collect().await;
     if all.len() > count_max {
         return refused(too_many);
     }
-    match error.recv().await {
-        Some(error) => refused(&error.to_string()),
-        None if all.is_empty() => refused("the input has no entry"),
-        None => Ok(all),
-    }
+    ending.result().await.map_err(|failed| failed.with_hint("nothing was changed"))?;
+    if all.is_empty() { refused("the input has no entry") } else { Ok(all) }
 }
 
 /// Reads until stdin ends, an entry is invalid, or the receiver is dropped.
@@ -67,6 +136,11 @@ fn read(
     entries: &mpsc::Sender<(Place, Append)>,
 ) -> Result<(), InputError> {
     let mut records = records(args, std::io::stdin().lock())?;
+    let mut skipped_count = 0;
+    while skipped_count < args.skip {
+        records.next()?.ok_or_else(|| Flaw::SkipsTooMany { count: skipped_count }.at(1))?;
+        skipped_count += 1;
+    }
     while let Some(Record { place, id, fields }) = records.next()? {
         let id = id.map_or(IdChoice::Auto, IdChoice::Exact);
         if entries.blocking_send((place, Append { fields, id, ..entry.clone() })).is_err() {
@@ -84,7 +158,14 @@ fn records<'a>(
     let input = BufReader::new(decoded.map_err(|error| Flaw::from(error).at(1))?);
     Ok(match (args.json, args.csv) {
         (true, _) => Box::new(Json::new(input, args.keep_ids)),
-        (_, true) => Box::new(Table::new(input, args.separator)?),
+        (_, true) => Box::new(Table::new(
+            input,
+            Layout {
+                separator: args.separator,
+                header_line: args.header_line,
+                quoting: args.quotes,
+            },
+        )?),
         _ => Box::new(Lines::new(input, args.field.clone().into())),
     })
 }
@@ -133,6 +214,10 @@ impl<R: BufRead> Records for Lines<R> {
         }
         let end = line.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n'));
         line.truncate(end.map_or(0, |at| at + 1));
+        // Files that were joined by `cat` each begin with their own byte-order mark.
+        if line.starts_with(BYTE_ORDER_MARK) {
+            line.drain(..BYTE_ORDER_MARK.len());
+        }
         let fields = vec![(self.field.clone(), line.into())];
         Ok((read > 0).then_some(Record { place: Place::Line(number), id: None, fields }))
     }

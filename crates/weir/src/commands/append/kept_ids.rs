@@ -95,8 +95,8 @@ impl Loader {
     /// same ids and fields.
     async fn stored(&self, appends: &[Append]) -> Result<Vec<EntryId>, Error> {
         let range = Range { start: exact_id(&appends[0]), ..Range::of(appends[0].stream.clone()) };
-        let entries: Vec<_> =
-            self.client.range(range.limit(appends.len() as u64)).try_collect().await?;
+        let pages = self.client.range_pages(range.limit(appends.len() as u64), "");
+        let entries = pages.map_ok(|page| page.entries).try_concat().await?;
         let pairs = entries.iter().zip(appends);
         let equal = pairs
             .take_while(|(entry, it)| exact_id(it) == Some(entry.id) && it.fields == entry.fields);

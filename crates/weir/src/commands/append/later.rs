@@ -45,13 +45,15 @@ async fn schedule_input(
     args: &cli::Append,
     blank: &Schedule,
 ) -> Result<(), CommandError> {
-    let (entries, mut input_error) = input::entries(args, Default::default());
+    let (entries, ending) = input::entries(args, Default::default())?;
     let mut entries = pin!(entries);
+    let mut scheduled_count = 0;
     while let Some((place, entry)) = entries.next().await {
         let scheduled = schedule(client, args, blank, entry.fields).await;
         scheduled.map_err(|failed| failed.with_context(&place.to_string()))?;
+        scheduled_count += 1;
     }
-    input_error.recv().await.map_or(Ok(()), |error| Err(CommandError::request(error.to_string())))
+    ending.result().await.map_err(|failed| input::resumable(failed, args, scheduled_count))
 }
 
 async fn schedule(
@@ -79,6 +81,9 @@ fn failed(args: &cli::Append, error: &Error) -> CommandError {
         Error::Unknown(detail) if let Some(name) = detail.metadata.get("name") => {
             let name = word(name.as_bytes());
             failed.with_hint(&format!("until it is due, --name {name} schedules no second entry"))
+        }
+        Error::Refused(detail) if detail.reason == "SCHEDULED_DIFFERS" => {
+            failed.with_hint("the option is --replace")
         }
         _ => failed,
     }

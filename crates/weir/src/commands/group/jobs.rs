@@ -91,8 +91,8 @@ impl Row for Job {
             JobState::Running { consumer, deliveries, .. } => {
                 json!({ "consumer": consumer, "deliveries": deliveries })
             }
-            JobState::Retrying { deliveries, due_in, reason, .. } => {
-                json!({ "deliveries": deliveries, "due_in_ms": ms(*due_in), "reason": reason })
+            JobState::Retrying { deliveries, due_in, reason, is_snoozed, .. } => {
+                json!({ "deliveries": deliveries, "due_in_ms": ms(*due_in), "reason": reason, "snoozed": is_snoozed })
             }
             JobState::Parked { reason, .. } => json!({ "reason": reason }),
             JobState::Done { result, ended_at, .. } => json!({
@@ -114,7 +114,8 @@ impl Row for Job {
 
 impl Found {
     fn is_cancelled(&self) -> bool {
-        !self.0.state.has_ended() && self.0.state != JobState::Unknown
+        let state = &self.0.state;
+        state.name() == "dead" || !state.has_ended() && *state != JobState::Unknown
     }
 }
 
@@ -141,13 +142,16 @@ fn details(state: &JobState) -> String {
         JobState::Waiting { blocking_id: Some(id), .. } => format!("behind {id}"),
         JobState::Waiting { waits_for, .. } => match waits_for.as_str() {
             "resume" => "the group is paused".to_owned(),
-            "consumer" => "the group has no consumer".to_owned(),
+            "consumer" => "no worker is connected".to_owned(),
             "rate" => "the rate is used up".to_owned(),
             "place" => "max pending is reached".to_owned(),
             other => format!("for its {other}"),
         },
         JobState::Running { consumer, deliveries, .. } => {
             format!("delivery {deliveries}, at {}", text(consumer))
+        }
+        JobState::Retrying { due_in, is_snoozed: true, .. } => {
+            format!("snoozed, and due in {}", duration(*due_in))
         }
         JobState::Retrying { due_in, reason, .. } if reason.is_empty() => {
             format!("due in {}", duration(*due_in))

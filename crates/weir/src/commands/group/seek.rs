@@ -30,10 +30,10 @@ pub(super) fn run(args: &Seek) -> Result<(), CommandError> {
         Plan::of(client, &group, args).await
     })?;
     // No connection stays open while the user thinks about the question.
-    if !yes && plan.after != plan.before {
+    if !yes && (plan.after != plan.before || plan.skips_blocked()) {
         confirm::ask(&plan.effect(args))?;
     } else {
-        confirm::ask_or_tell(&plan.effect(args), *yes || !plan.skips_blocked())?;
+        out::note(plan.effect(args));
     }
     // A seek to an id that the group has read past would keep the blocked entries.
     let position = if plan.is_to_end && plan.skips_blocked() {

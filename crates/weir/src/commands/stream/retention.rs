@@ -57,7 +57,13 @@ async fn danger(client: &Client, key: &str, changes: Retention) -> Result<Option
     let name = word(key.as_bytes());
     let Loss { count, .. } = loss;
     let length = stream.length;
-    let text = format!("this removes {bound} {count} of the {length} entries of {name} for good");
+    let kept = if stream.groups_count > 0 {
+        ". Protected groups keep those that they have yet to finish"
+    } else {
+        ""
+    };
+    let text =
+        format!("this removes {bound} {count} of the {length} entries of {name} for good{kept}");
     Ok((count > 0).then_some(text))
 }
 

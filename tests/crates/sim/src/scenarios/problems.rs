@@ -194,7 +194,7 @@ fn an_entry_that_holds_back_retention_is_listed_until_it_is_acknowledged() {
         cluster.lists(&cluster.all(), &["retention_held"]).await;
         let Problem { cause, next_step, .. } = &cluster.diagnosis(NodeId(2)).problems[0];
         assert!(
-            cause.to_string().contains(&id.to_string()) && next_step.contains("MAXDELIVER"),
+            cause.to_string().contains(&id.to_string()) && next_step.contains("--max-deliver"),
             "{cause}"
         );
         node.write(

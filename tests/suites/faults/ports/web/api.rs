@@ -55,15 +55,6 @@ fn a_request_that_is_repeated_at_other_nodes_appends_once() {
 
 #[test]
 #[ignore = "needs curl"]
-fn a_list_of_another_length_is_not_taken_for_a_repetition() {
-    let (cluster, api) = one_node("");
-    api.append(r#"[{"f": 1}]"#, &ONCE).ok();
-    api.append(r#"[{"f": 2}, {"f": 3}]"#, &ONCE).ok();
-    assert_eq!(cluster.client(0).text("XLEN a/b"), ":3");
-}
-
-#[test]
-#[ignore = "needs curl"]
 fn a_slip_is_refused_with_its_reason_and_appends_nothing() {
     let (cluster, api) = one_node("");
     let large = cluster.dir().join("large");
@@ -163,6 +154,20 @@ fn idempotency_keys_count_for_each_user() {
     });
     assert!(ids[0] != ids[1] && ids[0] == ids[2], "{ids:?}");
     assert_eq!(client.text("XLEN a/b"), ":2");
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn an_idempotency_key_with_other_entries_is_refused() {
+    let (_cluster, api) = one_node("");
+    let first = api.append(ENTRY, &ONCE).ok()["id"].clone();
+    let other = r#"{"f": "other"}"#;
+    for body in [other, &format!("[{ENTRY}, {ENTRY}]")] {
+        api.append(body, &ONCE).assert_refused(409, "REQUEST_ID_REUSED");
+    }
+    let first_wins =
+        api.send("post", &format!("{ENTRIES}?first_wins=true"), &json!({"f": "other"}), &ONCE);
+    assert_eq!(first_wins.ok()["id"], first);
 }
 
 #[test]

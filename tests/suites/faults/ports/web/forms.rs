@@ -92,7 +92,7 @@ fn a_slip_is_named_and_changes_nothing() {
         ("action=create-group&key=gone&group=g", 404, "does not exist"),
         ("action=resend&key=s&id=9-0&confirmed=1", 404, "no longer has entry 9-0"),
         ("action=requeue&key=s&group=g&id=9-0", 200, "was still pending"),
-        ("action=policy&key=s&group=g&ack_wait=1s", 202, "Retention then removes"),
+        ("action=policy&key=s&group=g&ack_wait=1s&no_protect=1", 202, "Retention then removes"),
         (r#"action=append&key=s&due=5&fields={"n":1}"#, 400, "or in 15m"),
         (r#"action=append&key=s&due=2020-01-01&fields={"n":1}"#, 400, "later than"),
         (r#"action=append&key=s&due=1h&fields=[{"n":1},{"n":2}]"#, 400, "one entry at a time"),

@@ -27,11 +27,16 @@ pub(super) fn write(out: &mut Writer<'_>, jobs: &JobStates) {
             text(out, "consumer", consumer);
             number_or_null(out, "deliveries", Some(*deliveries));
         }
-        JobState::Retrying { deliveries, due_in_ms, reason } => {
-            begin(out, 3);
+        JobState::Retrying { deliveries, due_in_ms, reason }
+        | JobState::Snoozed { deliveries, due_in_ms, reason } => {
+            let is_snoozed = matches!(state, JobState::Snoozed { .. });
+            begin(out, 3 + usize::from(is_snoozed));
             number_or_null(out, "deliveries", Some(*deliveries));
             number_or_null(out, "due-in", Some(*due_in_ms));
             text(out, "reason", reason);
+            if is_snoozed {
+                flag(out, "snoozed", true);
+            }
         }
         JobState::Parked { reason } => {
             begin(out, 1);

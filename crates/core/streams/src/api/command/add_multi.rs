@@ -30,7 +30,7 @@ pub enum MultiError {
 }
 
 impl AddMulti {
-    /// Each append must have the same producer.
+    /// Each append must have the same producer and request id.
     pub fn new(appends: Vec<AddAll>) -> Result<Self, MultiError> {
         let keys = Vec::from_iter(appends.iter().map(|it| it.key.clone()));
         let mut counts = appends.iter().map(|it| it.entries.len());

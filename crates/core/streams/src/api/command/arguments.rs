@@ -1,8 +1,9 @@
 //! The arguments of the commands on streams and groups.
 
-use base::{EntryId, Feature};
+use base::{EntryId, Feature, Format};
 use bytes::Bytes;
 
+use crate::api::content::ContentHash;
 use crate::api::texts::Texts;
 
 /// XADD. `fields` is non-empty and of even length: name, value, name, value.
@@ -47,12 +48,34 @@ pub struct Producer {
     /// The number of an earlier request for this stream that is still unanswered. This append is refused unless that
     /// one is stored.
     pub follows: Option<u64>,
+    /// The hash of the request's entries. If the first request with this id had one, too, the two must be equal.
+    pub content: Option<ContentHash>,
+    /// The id that an earlier format gave this request. It is looked up like `former_name`, and never recorded.
+    pub former_id: Option<Box<[u8]>>,
 }
 
 impl Producer {
     /// A producer that never had another name.
     pub fn new(name: Bytes, id: Bytes) -> Self {
-        Self { name, id, former_name: None, answered: None, follows: None }
+        Self {
+            name,
+            id,
+            former_name: None,
+            answered: None,
+            follows: None,
+            content: None,
+            former_id: None,
+        }
+    }
+
+    /// Makes the request fail if the stream remembers its id with other entries than these. A cluster with an older
+    /// format compares nothing.
+    #[must_use]
+    pub fn comparing(self, entries: &[Texts], format: Format) -> Self {
+        Self {
+            content: format.has(Feature::ComparedRequests).then(|| ContentHash::of(entries)),
+            ..self
+        }
     }
 
     /// The id as a number, if it is one. An atomic append puts a zero byte and its size behind the id.
@@ -63,6 +86,9 @@ impl Producer {
     /// The feature that the optional fields need, if there are any.
     pub(crate) fn feature(&self) -> Option<Feature> {
         match self {
+            Self { content: Some(_), .. } | Self { former_id: Some(_), .. } => {
+                Some(Feature::ComparedRequests)
+            }
             Self { follows: Some(_), .. } => Some(Feature::FollowingAppends),
             Self { answered: Some(_), .. } => Some(Feature::NumberedAppends),
             Self { former_name: Some(_), .. } => Some(Feature::FormerProducers),

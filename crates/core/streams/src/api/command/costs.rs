@@ -44,6 +44,8 @@ pub(crate) enum Reads<'a> {
     },
     /// Those of these entries that become dead letters.
     Released(&'a [EntryId]),
+    /// The entry of a group's job, and the dead letters among which it may be.
+    Cancelled(&'a Bytes, EntryId),
     Settled(&'a [(Token, Action)]),
     /// Dead letters, and the entries that they came from.
     Redriven(&'a Bytes, &'a [EntryId]),

@@ -119,8 +119,11 @@ pub enum SettlementCommand {
     AckDelete { key: Bytes, group: Bytes, ids: Vec<EntryId>, references: References },
     /// XGROUP COMPLETE: acknowledges one entry. A group with KEEPOUTCOMES keeps the result.
     Complete { key: Bytes, group: Bytes, id: EntryId, result: JobResult },
-    /// XGROUP CANCEL: ends a job unless it has ended. The reply has the state in which it was before.
+    /// XGROUP CANCEL: ends a job that is open or dead. The reply has the state in which it was before.
     Cancel { key: Bytes, group: Bytes, id: EntryId, reason: Bytes },
+    /// Frees the keys that cancelled jobs still keep, if their workers have been silent for `min_idle_ms`. With a
+    /// `consumer`, only those of its jobs. The reply is their number.
+    FreeKeys { key: Bytes, group: Bytes, consumer: Option<Bytes>, min_idle_ms: u64 },
     /// XNACK.
     Nack(Nack),
     /// XEXTEND: ACKWAIT starts anew for those of the entries that the consumer still owns. The reply

@@ -18,6 +18,11 @@ impl Command {
                 ..self.costs()
             };
         }
+        if matches!(self, Self::Settlement(super::SettlementCommand::Cancel { .. }))
+            && !rules.has(Behaviour::CancelledMeansEnded)
+        {
+            return Costs { keeps_entries: true, ..self.costs() };
+        }
         self.costs()
     }
 }

@@ -83,7 +83,8 @@ options! {
     /// The stream for entries that are given up or rejected. It shares a slot with the group's stream.
     dead_letter_stream: Option<Bytes> =>
         DeadLetter, "DEADLETTER", "dead-letter", Range::Key, Policies;
-    /// Retention keeps the entries that the group has yet to read or to acknowledge.
+    /// States the default: retention keeps the group's unfinished jobs. Before format 18, it keeps them only with this
+    /// option.
     protect: bool => Protect, "PROTECT", "protect", Range::Flag, Policies;
     /// The name of an entry field. Among entries with the same value in that field, only one is pending at a
     /// time.
@@ -112,6 +113,8 @@ options! {
     /// For how long the group keeps the outcome of each job that has ended.
     keep_outcomes_ms: Option<u64> =>
         KeepOutcomes, "KEEPOUTCOMES", "keep-outcomes", Range::Millis, Jobs;
+    /// Retention and idle time may remove jobs that the group has yet to finish.
+    no_protect: bool => NoProtect, "NOPROTECT", "no-protect", Range::Flag, NoProtect;
 }
 
 /// The description of one policy option: its names, its allowed values and its requirements.

@@ -66,9 +66,12 @@ impl PolicyPatch {
         self.named.len() == PolicyOption::ALL.len()
     }
 
+    /// The policy after the patch. Setting one of PROTECT and NOPROTECT clears the other.
     #[must_use]
     pub fn applied_to(&self, present: &Policy) -> Policy {
         let mut policy = present.clone();
+        policy.protect &= !self.values.no_protect;
+        policy.no_protect &= !self.values.protect;
         self.changes().for_each(|(option, value)| policy.set(option, value));
         policy
     }

@@ -12,7 +12,9 @@ use crate::api::command::ReadGroup;
 use crate::api::controls::ObstacleKind;
 use crate::api::error::Fault;
 use crate::api::limits::{FAIR_SCAN_MAX, ORDER_SCAN_MAX};
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::RawEntry;
+use crate::data::blocks::section::Section;
 use crate::data::by_key::order::Stage;
 use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::BlockBudget;
@@ -189,8 +191,15 @@ impl ReadingConsumer<'_> {
         let mut walk = stream.walk_from(start);
         while self.may_read_ahead(progress)
             && let Some(span) = walk.next_span_within(blocks, start, EntryId::MAX)?
-            && progress.blocks.admit(&span)
         {
+            if self.passes_cancelled_freely() && self.group.has_cancelled_all(&Section::Block(span))
+            {
+                passed.extend(self.group.forget_cancelled_within(&(span.first()..=span.last())));
+                continue;
+            }
+            if !progress.blocks.admit(&span) {
+                break;
+            }
             stream.visit(blocks, &span, false, |entry| {
                 if entry.id >= start && self.pass(entry, progress) {
                     passed.push(entry.id);
@@ -203,6 +212,12 @@ impl ReadingConsumer<'_> {
         Ok(())
     }
 
+    /// Whether the read passes any number of cancelled jobs. It then reads no block that has nothing else, and each job
+    /// is passed only once.
+    fn passes_cancelled_freely(&self) -> bool {
+        self.rules.has(Behaviour::CancelledMeansEnded)
+    }
+
     fn may_read_ahead(&self, progress: &OrderedRead<'_>) -> bool {
         let has_intake = self.intake.blocked > 0 && self.new_entries_max(progress.read) > 0;
         has_intake && self.may_go_on(progress) && self.group.may_block()
@@ -213,7 +228,7 @@ impl ReadingConsumer<'_> {
     fn pass(&mut self, entry: &RawEntry<'_>, progress: &mut OrderedRead<'_>) -> bool {
         let id = entry.id;
         if self.group.pass_cancelled(id) {
-            progress.scans_left -= 1;
+            progress.scans_left -= u64::from(!self.passes_cancelled_freely());
             return true;
         }
         if self.group.has_invalid_level(entry) {

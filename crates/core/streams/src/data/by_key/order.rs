@@ -267,6 +267,18 @@ impl Order {
         })
     }
 
+    /// The pending entries with the same key as the entry `id`.
+    pub(crate) fn pending_beside(&self, id: EntryId) -> impl Iterator<Item = EntryId> {
+        let hash = match self.keys.get(&id) {
+            Some(Key::Hash(hash)) => Some(*hash),
+            Some(Key::Unknown | Key::Missing) | None => None,
+        };
+        let queues = hash
+            .into_iter()
+            .flat_map(|hash| self.queues.range(self.discipline.queues_of_key(hash)));
+        queues.flat_map(|(_, queue)| queue.pending.iter())
+    }
+
     /// The first pending entry with the same key as the blocked entry `id`; `None` if that key has room
     /// for another delivery.
     pub(crate) fn blocker_of(&self, id: EntryId) -> Option<EntryId> {

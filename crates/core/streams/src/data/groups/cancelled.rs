@@ -12,11 +12,20 @@ use crate::data::heap::HeapBytes;
 /// The most items in one chunk. A checkpoint writes each changed chunk as a whole.
 const CHUNK_ITEMS: usize = 128;
 
+/// Why a group will not deliver an entry that lies ahead of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Exclusion {
+    Cancelled,
+    /// A redrive has appended the entry for another group. It is no job of this group, which otherwise treats it as a
+    /// cancelled one.
+    Foreign,
+}
+
 /// None of these jobs is pending, so no read and no claim can deliver it again.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cancelled {
     /// The cancelled entries after the group's position. The stream has them all.
-    pub(crate) ahead: ChunkMap<EntryId, (), CHUNK_ITEMS, HashSum>,
+    pub(crate) ahead: ChunkMap<EntryId, Exclusion, CHUNK_ITEMS, HashSum>,
     /// The *cancelled runs*: the last deliveries of jobs whose workers may still be busy with them, and that keep
     /// their keys meanwhile.
     pub(crate) runs: ChunkMap<EntryId, Pending, CHUNK_ITEMS, HashSum>,
@@ -32,13 +41,15 @@ impl Cancelled {
         self.forget_within(&(EntryId::MIN..=last_id));
     }
 
-    /// Forgets the entries ahead in a range of ids.
-    pub(crate) fn forget_within(&mut self, ids: &RangeInclusive<EntryId>) {
-        let from_start = self.ahead.from(*ids.start()).map(|(id, ())| *id);
+    /// Forgets the entries ahead in a range of ids, and returns their ids.
+    pub(crate) fn forget_within(&mut self, ids: &RangeInclusive<EntryId>) -> Vec<EntryId> {
+        let from_start = self.ahead.from(*ids.start()).map(|(id, _)| *id);
+        let forgotten = Vec::from_iter(from_start.take_while(|id| id <= ids.end()));
         // From the back, so that no chunk has to move its other items.
-        for id in Vec::from_iter(from_start.take_while(|id| id <= ids.end())).iter().rev() {
+        for id in forgotten.iter().rev() {
             self.ahead.remove(id);
         }
+        forgotten
     }
 
     /// A copy that no checkpoint has.
@@ -47,9 +58,12 @@ impl Cancelled {
     }
 }
 
-impl Summand<EntryId> for () {
+impl Summand<EntryId> for Exclusion {
     fn hash_with(&self, id: &EntryId) -> u64 {
-        hash_of([id.ms, id.seq])
+        match self {
+            Self::Cancelled => hash_of([id.ms, id.seq]),
+            Self::Foreign => hash_of([id.ms, id.seq, 1]),
+        }
     }
 }
 

@@ -4,41 +4,57 @@
 //! |---|---|
 //! | lies ahead | remembers its id until a read, a seek or a trim passes it |
 //! | is blocked or pending | drops it |
-//! | runs, and its key allows one job at a time | drops it, but keeps its key until the run is settled or times out |
+//! | runs, and its key allows one job at a time | drops it, but keeps its key until the run is settled or claimed, or times out |
 
 use std::ops::RangeInclusive;
 
 use base::EntryId;
 use base::planted::{Bug, is_planted};
 
+use super::cancelled::Exclusion;
 use super::group::Group;
-use super::pending::Pending;
+use super::pending::{ConsumerNumber, Pending};
 use crate::api::error::Refusal;
 use crate::api::limits::{CANCELLED_AHEAD_MAX, CANCELLED_RUNNING_MAX};
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
+use crate::data::blocks::section::Section;
 use crate::data::by_key::order::Stage;
 
+/// What a group must remember of a job that it cancels. Of a job that has ended before, that is nothing.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Remembered {
+    /// The job's delivery, if that keeps its key.
+    run: Option<Pending>,
+    is_ahead: bool,
+}
+
 impl Group {
-    /// Cancels a job that has yet to end. `is_ahead` says whether the stream has it after the group's position.
-    pub(crate) fn cancel(
-        &mut self,
+    /// Checks that the group can cancel an open job. `is_ahead` says whether the stream has the job after the group's
+    /// position.
+    pub(crate) fn check_cancel(
+        &self,
         rules: Rules,
         now_ms: u64,
         id: EntryId,
         is_ahead: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<Remembered, Refusal> {
         let keeps_order = self.meta.policy.as_ref().is_some_and(|it| it.keeps_order());
         let run = self.pending.get(&id).copied().filter(|pending| {
             keeps_order
                 && self.key_in_order(id).is_some()
                 && self.is_running(rules, now_ms, id, pending)
         });
-        if is_ahead && self.cancelled_ahead_count() as usize >= CANCELLED_AHEAD_MAX
+        if is_ahead && !self.may_exclude()
             || run.is_some()
                 && self.cancelled.as_ref().is_some_and(|it| it.runs.len() >= CANCELLED_RUNNING_MAX)
         {
             return Err(Refusal::TooManyCancelled);
         }
+        Ok(Remembered { run, is_ahead })
+    }
+
+    /// Takes a cancelled job out of the group.
+    pub(super) fn take_cancelled(&mut self, id: EntryId, Remembered { run, is_ahead }: Remembered) {
         if let Some(run) = run {
             self.cancelled.get_or_insert_default().runs.insert(id, run);
         }
@@ -48,9 +64,36 @@ impl Group {
             order.remove(id, Stage::Blocked);
         }
         if is_ahead {
-            self.cancelled.get_or_insert_default().ahead.insert(id, ());
+            self.exclude(id, Exclusion::Cancelled);
         }
-        Ok(())
+    }
+
+    /// Whether the group has room to exclude one more entry.
+    pub(crate) fn may_exclude(&self) -> bool {
+        (self.cancelled_ahead_count() as usize) < CANCELLED_AHEAD_MAX
+    }
+
+    /// Keeps an entry after the group's position from being delivered.
+    pub(crate) fn exclude(&mut self, id: EntryId, why: Exclusion) {
+        self.cancelled.get_or_insert_default().ahead.insert(id, why);
+    }
+
+    /// Why the group will not deliver an entry after its position; `None` if it will.
+    pub(crate) fn exclusion(&self, id: EntryId) -> Option<Exclusion> {
+        self.cancelled.as_ref()?.ahead.get(&id).copied()
+    }
+
+    /// Whether the group has cancelled all entries of a section, and has yet to pass them.
+    pub(crate) fn has_cancelled_all(&self, section: &Section) -> bool {
+        self.cancelled_ahead_within(&(section.first()..=section.last())) == section.live()
+    }
+
+    /// Forgets the cancelled jobs ahead of the group in a range of ids, and returns their ids.
+    pub(crate) fn forget_cancelled_within(
+        &mut self,
+        ids: &RangeInclusive<EntryId>,
+    ) -> Vec<EntryId> {
+        self.cancelled.as_mut().map_or_else(Vec::new, |it| it.forget_within(ids))
     }
 
     /// Whether a worker holds a delivery, and its time is not up. A delivery that seems to lie in the future comes
@@ -62,9 +105,7 @@ impl Group {
 
     /// Whether the group remembers that it has cancelled a job.
     pub(crate) fn is_cancelled(&self, id: EntryId) -> bool {
-        self.cancelled
-            .as_ref()
-            .is_some_and(|it| it.ahead.get(&id).is_some() || it.runs.get(&id).is_some())
+        self.exclusion(id).is_some() || self.cancelled_run(id).is_some()
     }
 
     /// The number of cancelled jobs that the group remembers.
@@ -98,7 +139,7 @@ impl Group {
         self.cancelled.as_ref()?.runs.get(&id)
     }
 
-    pub(super) fn cancelled_runs(&self) -> impl Iterator<Item = (EntryId, &Pending)> {
+    pub(crate) fn cancelled_runs(&self) -> impl Iterator<Item = (EntryId, &Pending)> {
         self.cancelled.iter().flat_map(|it| it.runs.iter()).map(|(id, run)| (*id, run))
     }
 
@@ -122,14 +163,47 @@ impl Group {
         has_ended
     }
 
-    /// Ends the cancelled runs that meet a condition.
-    pub(crate) fn end_cancelled_runs(&mut self, meets: impl Fn(EntryId, &Pending) -> bool) {
+    /// Ends the cancelled runs that meet a condition, and returns their number.
+    pub(crate) fn end_cancelled_runs(
+        &mut self,
+        meets: impl Fn(EntryId, &Pending) -> bool,
+    ) -> usize {
         let ids = Vec::from_iter(
             self.cancelled_runs().filter(|(id, run)| meets(*id, run)).map(|(id, _)| id),
         );
-        for id in ids {
-            self.end_cancelled_run(id);
+        ids.into_iter().filter(|id| self.end_cancelled_run(*id)).count()
+    }
+
+    /// Ends the cancelled runs whose jobs a claim would have taken from their workers, had they not been cancelled.
+    pub(crate) fn claim_cancelled_runs(&mut self, rules: Rules, now_ms: u64, min_idle_ms: u64) {
+        if rules.has(Behaviour::CancelledMeansEnded) {
+            self.end_cancelled_runs(|_, run| run.is_idle_for(min_idle_ms, now_ms));
         }
+    }
+
+    /// The time from which [`Group::claim_cancelled_runs`] ends a run.
+    pub(super) fn cancelled_run_claimable_ms(&self, rules: Rules, min_idle_ms: u64) -> Option<u64> {
+        let runs = self.cancelled_runs().take_while(|_| rules.has(Behaviour::CancelledMeansEnded));
+        runs.map(|(_, run)| run.delivered_at_ms().saturating_add(min_idle_ms)).min()
+    }
+
+    /// The cancelled runs whose jobs a consumer would get again by reading its pending entries after an id. It does
+    /// that after a restart, so these runs are over.
+    pub(crate) fn cancelled_runs_in_history(
+        &self,
+        rules: Rules,
+        consumer: ConsumerNumber,
+        after: EntryId,
+    ) -> impl Iterator<Item = EntryId> {
+        let runs =
+            self.cancelled_runs().take_while(move |_| rules.has(Behaviour::CancelledMeansEnded));
+        runs.filter(move |(id, run)| *id > after && run.owner() == Some(consumer)).map(|(id, _)| id)
+    }
+
+    /// A cancelled job that keeps its key, and whose run never times out.
+    pub(crate) fn endless_cancelled_run(&self, rules: Rules) -> Option<EntryId> {
+        let mut runs = self.cancelled_runs();
+        runs.find(|(id, run)| self.is_running(rules, u64::MAX, *id, run)).map(|(id, _)| id)
     }
 
     /// The cancelled runs that have timed out.
@@ -145,7 +219,7 @@ impl Group {
     /// Whether the cancelled jobs of a checkpoint fit the group.
     pub(super) fn fits_cancelled(&self) -> bool {
         let mut ahead = self.cancelled.iter().flat_map(|it| it.ahead.iter());
-        ahead.all(|(id, ())| *id > self.meta.last_id && self.pending.get(id).is_none())
+        ahead.all(|(id, _)| *id > self.meta.last_id && self.pending.get(id).is_none())
             && self.cancelled_runs().all(|(id, run)| {
                 id <= self.meta.last_id && run.is_owned() && self.pending.get(&id).is_none()
             })

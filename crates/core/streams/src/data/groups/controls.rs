@@ -43,9 +43,9 @@ impl Group {
         reorders
     }
 
-    /// Whether the policy has PROTECT.
-    pub(crate) fn protects(&self) -> bool {
-        self.meta.policy.as_ref().is_some_and(|policy| policy.protect)
+    /// Whether retention and idle time keep the group's unfinished jobs.
+    pub(crate) fn protects(&self, rules: Rules) -> bool {
+        Policy::protects(self.meta.policy.as_deref(), rules)
     }
 
     pub(crate) fn has_quotas(&self) -> bool {
@@ -55,7 +55,9 @@ impl Group {
     /// The feature that a cluster must support to hold this group's own record, given that every group
     /// needs `at_least`.
     pub(crate) fn feature(&self, at_least: Feature) -> Feature {
-        let of_state = if self.meta.owes_round {
+        let of_state = if self.meta.reopened.is_some() {
+            Feature::RulesV18
+        } else if self.meta.owes_round {
             Feature::RulesV15
         } else if self.has_calls_or_grace() {
             Feature::RulesV14

@@ -28,6 +28,7 @@ use super::dormant::Dormant;
 use super::grace::Grace;
 use super::pending::{ConsumerNumber, Ownership, Pending};
 use super::reasons::Reasons;
+use super::reopened::Reopened;
 use super::warnings::Warnings;
 use crate::data::by_key::order::Order;
 use crate::data::containers::chunks::ChunkMap;
@@ -132,6 +133,8 @@ pub(crate) struct GroupMeta {
     pub(crate) grace: Option<Box<Grace>>,
     /// With KEEPOUTCOMES, the list in the stream's timetable that has the group's outcomes.
     pub(crate) outcomes: Option<ListNumber>,
+    /// The jobs that seeks have reopened. `None` is the same as none.
+    pub(crate) reopened: Option<Box<Reopened>>,
 }
 
 /// A consumer group.

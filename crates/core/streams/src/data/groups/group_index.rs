@@ -12,6 +12,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use super::group::Group;
+use crate::api::rules::Rules;
 use crate::data::heap::HeapBytes;
 
 /// What groups are sorted by. Each criterion gives a group an id, or leaves the group out.
@@ -23,8 +24,10 @@ pub(crate) enum Criterion {
     Unfinished,
     /// The group's first pending or blocked entry, if the group has blocked entries.
     Blocking,
-    /// With PROTECT, the first id that the group still needs.
-    Protected,
+    /// Without NOPROTECT, the first id that the group may still need.
+    Protecting,
+    /// With PROTECT, the first id that the group may still need. Only older rules ask for this.
+    WithProtect,
     /// The first id whose removal from the stream changes the group.
     Affected,
     /// `EntryId::MIN`, if the leader has to look after the group as time passes.
@@ -34,11 +37,12 @@ pub(crate) enum Criterion {
 }
 
 impl Criterion {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Position,
         Self::Unfinished,
         Self::Blocking,
-        Self::Protected,
+        Self::Protecting,
+        Self::WithProtect,
         Self::Affected,
         Self::Upkeep,
         Self::Busy,
@@ -56,7 +60,12 @@ impl Criterion {
             Self::Position => Some(group.meta.last_id),
             Self::Unfinished => group.first_unfinished(),
             Self::Blocking => has_blocked.then(|| group.first_unfinished())?,
-            Self::Protected => group.protects().then(|| first_needed(group, EntryId::MIN))?,
+            Self::Protecting => {
+                group.protects(Rules::NEWEST).then(|| first_needed(group, EntryId::MIN))?
+            }
+            Self::WithProtect => {
+                group.meta.policy.as_ref()?.protect.then(|| first_needed(group, EntryId::MIN))?
+            }
             Self::Affected => (has_marked || has_policy && !is_overrun(group, floor))
                 .then(|| first_needed(group, floor))?,
             Self::Upkeep => (has_policy || has_marked || is_waiting).then_some(EntryId::MIN),

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::group::Group;
 use super::group_index::{Criterion, GroupIndex};
+use crate::api::error::Fault;
 use crate::data::steps;
 use crate::data::stream::Stream;
 
@@ -22,6 +23,31 @@ impl Stream {
             .filter_map(|(_, group)| criterion.of(group, EntryId::MIN))
             .chain(listed)
             .min()
+    }
+
+    /// The least id below `end` that `refine` finds in any group. The criterion gives each group a lower bound of that
+    /// id, and no entry lies below the stream's first id, so most groups need not be examined. `refine` gets the id
+    /// below which it must search.
+    pub(super) fn least_refined(
+        &self,
+        criterion: Criterion,
+        end: EntryId,
+        refine: impl Fn(&Group, EntryId) -> Result<Option<EntryId>, Fault>,
+    ) -> Result<Option<EntryId>, Fault> {
+        let first_id = self.first_id();
+        let mut least = end;
+        for (_, group) in self.unlisted_groups() {
+            if criterion.of(group, EntryId::MIN).is_some_and(|bound| bound.max(first_id) < least) {
+                least = refine(group, least)?.unwrap_or(least);
+            }
+        }
+        for (bound, name) in self.listed_groups(criterion, None) {
+            let Some(group) = self.groups.get(name).filter(|_| bound.max(first_id) < least) else {
+                break;
+            };
+            least = refine(group, least)?.unwrap_or(least);
+        }
+        Ok(Some(least).filter(|least| *least < end))
     }
 
     /// The groups to which a criterion gives an id up to `last`, in no particular order. For

@@ -20,9 +20,13 @@ impl Stream {
             group.assert_ordered();
             assert!(group.fits_cancelled(), "a cancelled job is pending, or is not where it was");
         }
-        for criterion in
-            [Criterion::Position, Criterion::Unfinished, Criterion::Protected, Criterion::Busy]
-        {
+        for criterion in [
+            Criterion::Position,
+            Criterion::Unfinished,
+            Criterion::Protecting,
+            Criterion::WithProtect,
+            Criterion::Busy,
+        ] {
             let least = self.groups.values().filter_map(|it| criterion.of(it, EntryId::MIN)).min();
             assert_eq!(self.least(criterion), least, "the index of groups, by {criterion:?}");
         }

@@ -1,16 +1,16 @@
-//! Tells the state of one job. What the group has now comes before an outcome, which may be that of an earlier
-//! end: a redrive or a seek can reopen a job.
+//! Tells the state of one job. What the group has now comes before an outcome.
 
 use base::EntryId;
 use bytes::Bytes;
 
+use super::cancelled::Exclusion;
 use super::group::Group;
 use super::pending::Pending;
 use crate::api::delivery::cut_reason;
 use crate::api::error::Fault;
 use crate::api::jobs::{End, JobState, WaitsFor};
 use crate::api::policy::Fate;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::stream::Stream;
 
@@ -33,6 +33,8 @@ impl Stream {
             {
                 return Ok(state);
             }
+        } else if group.exclusion(id) == Some(Exclusion::Foreign) {
+            return Ok(JobState::Unknown);
         } else if group.is_cancelled(id) {
             return Ok(match self.outcome(blocks, group, now_ms, id)? {
                 Some(kept @ JobState::Ended { end: End::Cancelled { .. }, .. }) => kept,
@@ -64,7 +66,12 @@ impl Group {
         let deadlines = self.deadlines(rules).filter(|it| !it.is_held(position, now_ms));
         match deadlines.and_then(|it| it.of(position)) {
             Some((due_ms, Fate::DeliverAgain | Fate::DeliverLast)) => {
-                JobState::Retrying { deliveries, due_in_ms: due_ms.saturating_sub(now_ms), reason }
+                let due_in_ms = due_ms.saturating_sub(now_ms);
+                if pending.is_snoozed() && rules.has(Behaviour::DetailedStates) {
+                    JobState::Snoozed { deliveries, due_in_ms, reason }
+                } else {
+                    JobState::Retrying { deliveries, due_in_ms, reason }
+                }
             }
             // After its last timeout, the owner can settle the job until that has become a dead letter.
             Some((_, Fate::GiveUp)) | None if pending.is_owned() => {

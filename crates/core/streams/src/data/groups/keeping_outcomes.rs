@@ -3,11 +3,12 @@
 use base::EntryId;
 
 use super::group::Group;
+use super::reopened::Seek;
 use crate::api::error::Fault;
 use crate::api::jobs::JobState;
 use crate::data::blocks::block::Blocks;
 use crate::data::stream::Stream;
-use crate::data::timetable::outcome::ListNumber;
+use crate::data::timetable::outcome::{Age, ListNumber};
 
 impl Group {
     pub(crate) fn keep_outcomes_ms(&self) -> Option<u64> {
@@ -25,6 +26,7 @@ impl Stream {
         let list = group.meta.outcomes;
         if keep_ms.is_some() != list.is_some() {
             group.meta.change().outcomes = keep_ms.and(Some(unused));
+            group.meta.change().reopened.iter_mut().for_each(|it| it.forget_outcomes());
             self.meta.change().group_next += u64::from(keep_ms.is_some());
         }
         self.keep_outcomes(list, keep_ms);
@@ -37,6 +39,35 @@ impl Stream {
     ) {
         if let Some((timetable, list)) = self.timetable.as_mut().zip(list) {
             timetable.outcomes.keep(list, keep_ms);
+        }
+    }
+
+    /// Notes the jobs that a group has reopened by a seek back from the position `last`. That makes their outcomes void.
+    pub(crate) fn note_reopened_up_to(&mut self, name: &[u8], last: EntryId) {
+        if self.meta.length == 0 {
+            return;
+        }
+        let first_id = self.first_id();
+        let sequence_next = self.timetable.as_ref().map(|it| it.parts.number_next);
+        if let Some(group) = self.group_mut(name)
+            && (group.meta.outcomes.is_some() || group.meta.last_dead_letter.is_some())
+            && let Some(first) = group.meta.last_id.next()
+            && let ids = (first.max(first_id)..=last)
+            && !ids.is_empty()
+        {
+            let sequence = group.meta.outcomes.and(sequence_next).unwrap_or(0);
+            group.meta.change().reopened.get_or_insert_default().add(Seek { ids, sequence });
+        }
+    }
+
+    /// Lets the outcomes of a restored stream count on from the last seek of its groups. The backup has only the
+    /// sequence numbers of the outcomes that still existed.
+    pub(crate) fn continue_behind_seeks(&mut self) {
+        let seeks = self.groups.values().flat_map(|it| &it.meta.reopened).flat_map(|it| &it.0);
+        if let Some(sequence @ 1..) = seeks.map(|it| it.sequence).max() {
+            let parts = &mut self.timetable_mut().parts;
+            parts.number_next = parts.number_next.max(sequence);
+            parts.unsaved.counters = true;
         }
     }
 
@@ -71,6 +102,9 @@ impl Stream {
             return Ok(None);
         };
         let found = timetable.outcomes.get(&timetable.parts, blocks, list, id, now_ms)?;
-        Ok(found.map(|(end, ended_ms)| JobState::Ended { end, ended_ms: Some(ended_ms) }))
+        let is_void =
+            |age: &Age| group.meta.reopened.as_ref().is_some_and(|it| it.voids(id, age.sequence));
+        let found = found.filter(|(_, age)| !is_void(age));
+        Ok(found.map(|(end, age)| JobState::Ended { end, ended_ms: Some(age.ended_ms) }))
     }
 }

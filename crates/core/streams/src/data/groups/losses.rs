@@ -161,7 +161,7 @@ impl Stream {
         for name in Vec::from_iter(affected.map(|(name, _)| name.clone())) {
             let Some(group) = self.group_mut(&name) else { continue };
             group.lose_blocked(&group.blocked_within(ids));
-            group.cancelled.iter_mut().for_each(|it| it.forget_within(ids));
+            group.forget_cancelled_within(ids);
             if losses == Losses::Marked && group.meta.policy.is_some() {
                 group.mark_removed(ids);
             }

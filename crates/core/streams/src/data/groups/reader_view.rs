@@ -23,7 +23,7 @@ pub(crate) enum Next {
     Pending(EntryId, Fate),
     /// Retries that FAIRBY delivers in the turns of their keys.
     RetriesInLine,
-    /// Entries that were never delivered. With ORDERBY or FAIRBY, the read may only block them.
+    /// Entries that were never delivered. With ORDERBY or FAIRBY, the read may only block them, or free their key.
     NewEntries,
     /// Nothing more until this time, at which a delay, a timeout, a pause or the window of RATE ends.
     Wait { until_ms: u64 },
@@ -94,11 +94,17 @@ impl<'a> ReaderView<'a> {
             let first = self.ready(move |fate, it| takes(fate, it) && is_in_line(it)).next();
             first.map(|_| Next::RetriesInLine)
         });
-        let new = once_with(move || self.has_new().then_some(Next::NewEntries));
+        let new = once_with(move || {
+            let frees_key = || self.frees_key_ms().is_some_and(|at_ms| at_ms <= self.now_ms);
+            (self.has_new() || frees_key()).then_some(Next::NewEntries)
+        });
         let is_held = self.group.is_held(self.now_ms);
         let wait = once_with(move || {
-            let until_ms =
-                if is_held { self.group.held_until_ms() } else { self.next_ready_ms(takes)? };
+            let until_ms = if is_held {
+                self.group.held_until_ms()
+            } else {
+                self.next_ready_ms(takes).into_iter().chain(self.frees_key_ms()).min()?
+            };
             Some(Next::Wait { until_ms })
         });
 
@@ -191,6 +197,12 @@ impl<'a> ReaderView<'a> {
                 None => Some((position.claimable_ms(min_idle_ms), Fate::DeliverAgain)),
             },
         }
+    }
+
+    /// The time from which the read's CLAIM frees the key of a cancelled job.
+    fn frees_key_ms(self) -> Option<u64> {
+        let Wanted::Idle { min_idle_ms } = self.wanted else { return None };
+        self.group.cancelled_run_claimable_ms(self.rules, min_idle_ms)
     }
 
     /// The earliest time at which the read can take an entry that `choice` selects and that it can't take yet.

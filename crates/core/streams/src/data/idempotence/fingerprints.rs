@@ -15,9 +15,11 @@ use base::EntryId;
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::request::{Earlier, Entries};
 use super::window::{Dropped, Tier, Window};
 use crate::api::command::Producer;
 use crate::api::limits::{GUARANTEED_IDS_MAX, IDEMPOTENCE_BYTES_MAX, REQUEST_ID_BYTES};
+use crate::data::containers::checksum::hash_of;
 use crate::data::containers::chunks::ChunkMap;
 use crate::data::heap::HeapBytes;
 
@@ -62,6 +64,7 @@ pub(crate) struct Record {
     pub(crate) producer: u64,
     /// The shard clock when the entry was added.
     pub(crate) added_ms: u64,
+    /// The first entry of the request.
     pub(crate) entry: EntryId,
 }
 
@@ -78,11 +81,22 @@ impl Record {
     }
 }
 
+impl Entries {
+    fn hash(self, number: u64) -> u64 {
+        hash_of([number, self.count.get().into(), self.content.map_or(0, |it| it.0.get())])
+    }
+}
+
+/// What a stream remembers of the entries of its requests, by the numbers of their ids.
+pub(crate) type EntriesByNumber = BTreeMap<u64, Entries>;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FingerprintIds {
     tiers: [Records; 3],
+    /// Kept apart from the records, because most requests have one entry and no hash, and so need nothing here.
+    entries: EntriesByNumber,
     /// The first half of each id's fingerprint, and the id's number. This field and the following ones are
-    /// derived from `tiers`.
+    /// derived from those above.
     by_fingerprint: BTreeSet<(u64, u64)>,
     /// The producer and the number of each guaranteed id.
     by_producer: BTreeSet<(u64, u64)>,
@@ -99,9 +113,19 @@ impl FingerprintIds {
         &self.tiers[tier as usize]
     }
 
-    /// A tier, to save or load its chunks.
-    pub(crate) fn tier_mut(&mut self, tier: Tier) -> &mut Records {
+    pub(super) fn tier_mut(&mut self, tier: Tier) -> &mut Records {
         &mut self.tiers[tier as usize]
+    }
+
+    /// A tier and what is remembered of entries, to save or load the tier's chunks.
+    pub(crate) fn for_checkpoint(&mut self, tier: Tier) -> (&mut Records, &mut EntriesByNumber) {
+        (&mut self.tiers[tier as usize], &mut self.entries)
+    }
+
+    /// Must precede the call that remembers the id with this number.
+    pub(super) fn note_entries(&mut self, number: u64, entries: Entries) {
+        self.hash = self.hash.wrapping_add(entries.hash(number));
+        self.entries.insert(number, entries);
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -122,21 +146,26 @@ impl FingerprintIds {
             .flat_map(|tier| self.tier(tier).iter().map(move |(number, it)| (tier, *number, it)))
     }
 
-    /// The entry that was added with an id, unless the id has expired. The same request may come once as a
+    /// The request that was made with an id, unless the id has expired. The same request may come once as a
     /// numbered one and once not, as during an upgrade, so all tiers count.
-    pub(super) fn find(&self, producer: &Producer, window: Window, now_ms: u64) -> Option<EntryId> {
+    pub(super) fn find(&self, producer: &Producer, window: Window, now_ms: u64) -> Option<Earlier> {
         let names = producer.names().filter(|_| self.unnumbered_count() > 0);
         let mut fingerprints = names
             .map(|name| Fingerprint::of(name, &producer.id))
             .chain(self.numbered_fingerprint(producer));
-        fingerprints.find_map(|it| self.entry_of(it, window, now_ms))
+        fingerprints.find_map(|it| self.request_of(it, window, now_ms))
     }
 
-    fn entry_of(&self, fingerprint: Fingerprint, window: Window, now_ms: u64) -> Option<EntryId> {
+    fn request_of(&self, fingerprint: Fingerprint, window: Window, now_ms: u64) -> Option<Earlier> {
         numbers_under(&self.by_fingerprint, fingerprint.first_half()).find_map(|number| {
             let (tier, record) = self.record(number)?;
             let is_valid = !window.is_expired(tier, record.added_ms, now_ms);
-            (is_valid && record.fingerprint == fingerprint).then_some(record.entry)
+            let earlier = Earlier {
+                first_id: record.entry,
+                entries: self.entries.get(&number).copied(),
+                is_numbered: tier == Tier::Numbered,
+            };
+            (is_valid && record.fingerprint == fingerprint).then_some(earlier)
         })
     }
 
@@ -257,8 +286,12 @@ impl FingerprintIds {
     /// Returns `false` if two tiers have the same number.
     pub(super) fn link(&mut self) -> bool {
         let [guaranteed, surplus, numbered] = &self.tiers;
-        self.hash =
-            self.iter().map(|(tier, number, it)| it.hash(tier, number)).fold(0, u64::wrapping_add);
+        let of_entries = self.entries.iter().map(|(number, it)| it.hash(*number));
+        self.hash = self
+            .iter()
+            .map(|(tier, number, it)| it.hash(tier, number))
+            .chain(of_entries)
+            .fold(0, u64::wrapping_add);
         self.by_fingerprint =
             self.iter().map(|(_, number, it)| (it.fingerprint.first_half(), number)).collect();
         self.by_producer = guaranteed.iter().map(|(number, it)| (it.producer, *number)).collect();
@@ -285,6 +318,9 @@ impl FingerprintIds {
     fn remove(&mut self, tier: Tier, number: u64) -> Record {
         let record = self.take(tier, number);
         self.by_fingerprint.remove(&(record.fingerprint.first_half(), number));
+        if let Some(entries) = self.entries.remove(&number) {
+            self.hash = self.hash.wrapping_sub(entries.hash(number));
+        }
         record
     }
 
@@ -324,6 +360,7 @@ fn numbers_under(index: &BTreeSet<(u64, u64)>, key: u64) -> impl DoubleEndedIter
 impl HeapBytes for FingerprintIds {
     fn heap_bytes(&self) -> usize {
         self.tiers.iter().map(Records::heap_bytes).sum::<usize>()
+            + self.entries.heap_bytes()
             + self.by_fingerprint.heap_bytes()
             + self.by_producer.heap_bytes()
             + self.by_numbering_producer.heap_bytes()

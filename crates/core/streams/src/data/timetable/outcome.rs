@@ -79,6 +79,10 @@ fn numbers_of<const N: usize>(key: &[u8]) -> Option<[u64; N]> {
 }
 
 impl Age {
+    pub(super) fn job_key(self) -> [[u8; 8]; 3] {
+        job_key(self.list, self.id)
+    }
+
     pub(crate) fn key(self) -> [[u8; 8]; 5] {
         [self.list.0, self.sequence, self.ended_ms, self.id.ms, self.id.seq].map(u64::to_be_bytes)
     }

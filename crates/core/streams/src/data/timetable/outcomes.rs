@@ -53,13 +53,29 @@ impl List {
         records: &[Record],
     ) -> Result<(), Fault> {
         let values = Vec::from_iter(records.iter().map(Record::encode));
-        let new = records.iter().zip(&values).map(|(it, value)| (it.age, Some(&value[..])));
+        let new =
+            records.iter().zip(&values).map(|(it, value)| (it.age.job_key(), Some(&value[..])));
         let mut replaced = self.change_jobs(parts, blocks, new)?;
         replaced.sort_unstable();
         let removed = replaced.iter().map(|age| (age.key(), None));
         let ages =
             Vec::from_iter(removed.chain(records.iter().map(|it| (it.age.key(), Some(&[][..])))));
         self.by_age.change_all(parts, blocks, &flattened(&ages)).map(drop)
+    }
+
+    /// Removes the outcomes of those jobs that have one.
+    fn remove(
+        &mut self,
+        parts: &mut Parts,
+        blocks: &dyn Blocks,
+        number: ListNumber,
+        ids: &BTreeSet<EntryId>,
+    ) -> Result<(), Fault> {
+        let mut ages =
+            self.change_jobs(parts, blocks, ids.iter().map(|id| (job_key(number, *id), None)))?;
+        ages.sort_unstable();
+        let removed = Vec::from_iter(ages.iter().map(|age| (age.key(), None)));
+        self.by_age.change_all(parts, blocks, &flattened(&removed)).map(drop)
     }
 
     /// Removes the oldest outcomes for as long as `takes` accepts them. Returns their ages.
@@ -82,7 +98,7 @@ impl List {
         }
         self.by_age.remove_first(parts, blocks, ages.len())?;
         ages.sort_unstable_by_key(|age| age.id);
-        self.change_jobs(parts, blocks, ages.iter().map(|age| (*age, None)))
+        self.change_jobs(parts, blocks, ages.iter().map(|age| (age.job_key(), None)))
     }
 
     /// Changes the map by job, in ascending order of ids. Frees the texts of the outcomes that go, and returns their ages.
@@ -90,10 +106,9 @@ impl List {
         &mut self,
         parts: &mut Parts,
         blocks: &dyn Blocks,
-        changes: impl Iterator<Item = (Age, Option<&'a [u8]>)>,
+        changes: impl Iterator<Item = ChangeInParts<'a, 3>>,
     ) -> Result<Vec<Age>, Fault> {
-        let changes =
-            Vec::from_iter(changes.map(|(age, value)| (job_key(age.list, age.id), value)));
+        let changes = Vec::from_iter(changes);
         let mut ages = Vec::new();
         for (key, value) in self.by_job.change_all(parts, blocks, &flattened(&changes))? {
             let record = Record::decode(&key, value)?;
@@ -177,7 +192,7 @@ impl Outcomes {
         number: ListNumber,
         id: EntryId,
         now_ms: u64,
-    ) -> Result<Option<(End, u64)>, Fault> {
+    ) -> Result<Option<(End, Age)>, Fault> {
         let Some(list) = self.lists.get(&number) else { return Ok(None) };
         let key = job_key(number, id);
         let Some(value) = list.by_job.get(parts, blocks, key.as_flattened())? else {
@@ -187,7 +202,7 @@ impl Outcomes {
         if list.is_expired(record.age, now_ms) {
             return Ok(None);
         }
-        Ok(Some((record.end(parts, blocks)?, record.age.ended_ms)))
+        Ok(Some((record.end(parts, blocks)?, record.age)))
     }
 
     /// Adds outcomes. Returns whether that has pushed out one that had not expired.
@@ -210,6 +225,17 @@ impl Outcomes {
             let removed = list.remove_oldest(parts, blocks, excess, |_, _| true)?;
             Ok(removed.into_iter().any(|age| !list.is_expired(age, now_ms)))
         })
+    }
+
+    /// Removes the outcomes of those jobs that have one in a list.
+    pub(crate) fn remove(
+        &mut self,
+        parts: &mut Parts,
+        blocks: &dyn Blocks,
+        number: ListNumber,
+        ids: &BTreeSet<EntryId>,
+    ) -> Result<(), Fault> {
+        self.change(number, |list| list.remove(parts, blocks, number, ids))
     }
 
     /// Removes up to `count_max` outcomes that have expired or that no group keeps, and returns their number.

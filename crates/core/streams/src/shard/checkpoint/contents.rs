@@ -121,7 +121,7 @@ impl Contents {
             // Their producers have long had their answers.
             PartKey::FingerprintChunk(_, Tier::Numbered, _) => {}
             PartKey::FingerprintChunk(..) => {
-                let ids = request_ids::read_fingerprint_chunk(value)?;
+                let ids = request_ids::read_fingerprint_chunk(value, &mut BTreeMap::new())?;
                 self.request_ids.extend(ids.iter().map(|(_, it)| it.fingerprint.first_half()));
             }
             PartKey::ProducerChunk(..) => {

@@ -106,13 +106,18 @@ pub(crate) fn part_named(name: &[u8]) -> Option<PartKey> {
 
 /// The feature that a cluster needs to restore this part of a backup piece. An invalid part needs only
 /// `Feature::Restore`, because every version of Weir refuses it.
-fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
+pub(super) fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
     let Some(part) = part_named(name) else {
         return Feature::Restore;
     };
     match part {
         PartKey::TurnChunk(..) | PartKey::RateChunk(..) => Feature::Quotas,
         PartKey::ReasonChunk(..) => Feature::Reasons,
+        PartKey::CancelledChunk(..)
+            if value.starts_with(&[super::order_values::VERSION_FOREIGN]) =>
+        {
+            Feature::RulesV18
+        }
         PartKey::CancelledChunk(..) | PartKey::CancelledRunChunk(..) => Feature::Jobs,
         PartKey::Timetable(..) => record::feature_of(value),
         PartKey::Touched(_) => Feature::Defaults,
@@ -123,6 +128,11 @@ fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
             Err(_) => Feature::Restore,
         },
         PartKey::Elements(..) => Feature::Collections,
+        PartKey::FingerprintChunk(..)
+            if value.starts_with(&[super::request_ids::VERSION_COMPARED]) =>
+        {
+            Feature::RulesV18
+        }
         PartKey::FingerprintChunk(..) => Feature::RulesV15,
         PartKey::Stream(number) => match values::read_key(number, value) {
             Ok(record) if record.stream().is_some_and(|it| it.meta.max_trimmed_id.is_some()) => {

@@ -1,13 +1,14 @@
 //! A group and its consumers in a checkpoint. Numbers are LEB128.
 //!
 //! ```text
-//! group           1 to 10 | name | last id | entries read? | next consumer number | in 1: its consumers
+//! group           1 to 11 | name | last id | entries read? | next consumer number | in 1: its consumers
 //!                 | from 3 on: policy? | count | number of a deleted consumer ...
 //!                 | from 4 on: lost entries | in 5: the end of its pause, ms
 //!                 | in 6: the end of its pause? | key and id of its last dead letter
 //!                 | from 7 on: the end of its pause? | its last dead letter? | entries ahead
 //!                 | from 8 on: count | stalled call ... | last settlement ms | grace?
-//!                 | in 10: owes a round u8 | the number of its list of outcomes
+//!                 | from 10 on: owes a round u8 | in 10: the number of its list of outcomes
+//!                 | in 11: that number? | count | (first reopened id | last reopened id | sequence) ...
 //!   grace         count | start of an outage, ms ... | end ms
 //!   policy        as in `encoding/policy_values.rs`
 //! consumer chunk  1 | count | consumer ...
@@ -25,12 +26,13 @@ use crate::data::groups::calls::STALLED_MAX;
 use crate::data::groups::grace::{Grace, OUTAGES_MAX};
 use crate::data::groups::group::{Consumer, Group, GroupMeta, GroupNumber};
 use crate::data::groups::pending::ConsumerNumber;
+use crate::data::groups::reopened::{Reopened, SEEKS_MAX, Seek};
 use crate::data::timetable::outcome::ListNumber;
 use crate::data::tracked::Tracked;
 use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 
-use super::values::{VERSION, version_of};
+use super::values::{COUNTER_MAX, VERSION, version_of};
 
 /// The version of a group whose consumers are in chunks. In version 1 the group contains them.
 const VERSION_CHUNKED: u8 = 2;
@@ -51,9 +53,13 @@ const VERSION_CALLS: u8 = 8;
 const VERSION_ROUND: u8 = 9;
 /// The encoding version of a group with KEEPOUTCOMES.
 const VERSION_OUTCOMES: u8 = 10;
+/// The encoding version of a group whose seeks have reopened jobs.
+const VERSION_REOPENED: u8 = 11;
 
 pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.meta.outcomes.is_some() {
+    let version = if group.meta.reopened.is_some() {
+        VERSION_REOPENED
+    } else if group.meta.outcomes.is_some() {
         VERSION_OUTCOMES
     } else if group.meta.owes_round {
         VERSION_ROUND
@@ -98,15 +104,21 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
     if version >= VERSION_CALLS {
         put_calls_and_grace(&mut to, group);
     }
-    if let Some(list) = group.meta.outcomes {
+    if version >= VERSION_OUTCOMES {
         to.put_bool(group.meta.owes_round);
-        to.put_number(list.0);
+    }
+    let list = group.meta.outcomes.map(|it| it.0);
+    if let Some(reopened) = &group.meta.reopened {
+        to.put_option(list, Put::put_number);
+        put_reopened(&mut to, reopened);
+    } else if let Some(list) = list {
+        to.put_number(list);
     }
     Bytes::from(to)
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_OUTCOMES);
+    let version = version_of(value, VERSION_REOPENED);
     Decoder::decode(value, "group", version, |from| {
         let name = from.copied_bytes()?;
         let mut meta = GroupMeta {
@@ -184,9 +196,14 @@ fn read_calls_and_grace(from: &mut Decoder, group: &mut GroupMeta) -> Result<(),
 }
 
 fn read_outcomes(from: &mut Decoder, version: u8, group: &mut GroupMeta) -> Result<(), Fault> {
-    if version == VERSION_OUTCOMES {
+    if version >= VERSION_OUTCOMES {
         group.owes_round = from.bool()?;
+    }
+    if version == VERSION_OUTCOMES {
         group.outcomes = Some(ListNumber(from.number()?));
+    } else if version >= VERSION_REOPENED {
+        group.outcomes = from.option(Decoder::number)?.map(ListNumber);
+        group.reopened = Some(Box::new(read_reopened(from)?));
     }
     let keeps_outcomes = group.policy.as_ref().is_some_and(|it| it.keep_outcomes_ms.is_some());
     if keeps_outcomes == group.outcomes.is_some() {
@@ -194,6 +211,23 @@ fn read_outcomes(from: &mut Decoder, version: u8, group: &mut GroupMeta) -> Resu
     } else {
         Err(from.damaged("list of outcomes"))
     }
+}
+
+pub(super) fn put_reopened(to: &mut Vec<u8>, reopened: &Reopened) {
+    to.put_list(&reopened.0, |to, seek| {
+        to.put_id(*seek.ids.start());
+        to.put_id(*seek.ids.end());
+        to.put_number(seek.sequence);
+    });
+}
+
+fn read_reopened(from: &mut Decoder) -> Result<Reopened, Fault> {
+    let seeks =
+        from.list(|from| Ok(Seek { ids: from.id()?..=from.id()?, sequence: from.number()? }))?;
+    if seeks.len() > SEEKS_MAX || seeks.iter().any(|it| it.sequence >= COUNTER_MAX) {
+        return Err(from.damaged("seeks of a group"));
+    }
+    Ok(Reopened(seeks))
 }
 
 fn put_dead_letter(to: &mut Vec<u8>, (key, id): &(Bytes, EntryId)) {

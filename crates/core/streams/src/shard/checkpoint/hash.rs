@@ -390,6 +390,10 @@ impl Hasher {
             self.buffer.put_raw(b"outcomes");
             self.buffer.put_number(list.0);
         }
+        if let Some(reopened) = &group.meta.reopened {
+            self.buffer.put_raw(b"reopened");
+            super::group_values::put_reopened(&mut self.buffer, reopened);
+        }
         if let Some(cancelled) = group.cancelled.as_ref().filter(|it| it.len() > 0) {
             self.buffer.put_raw(b"cancelled");
             self.buffer.put_u64_le(cancelled.ahead.checksum().0);

@@ -15,6 +15,7 @@ use super::export::part_key;
 use super::index_values;
 use super::load::Loader;
 use super::restore_values;
+use super::values::COUNTER_MAX;
 use crate::api::id::{BlockNumber, PageNumber};
 use crate::api::limits::ELEMENT_BYTES_MAX;
 use crate::api::restore::Piece;
@@ -27,10 +28,6 @@ use crate::data::key::Key;
 use crate::data::part_key::{PartKey, TimetablePart};
 use crate::data::values::collection::Collection;
 use crate::shard::restoring::Restoring;
-
-/// The bound on the counters in a restored backup. No real counter reaches it, and a counter below it
-/// cannot overflow.
-pub(super) const COUNTER_MAX: u64 = 1 << 62;
 
 impl Restoring {
     /// Adds the next piece; `None` if it is invalid, and the restore must be given up.
@@ -169,6 +166,7 @@ impl Restoring {
             stream.timetable = Some(self.assemble_timetable(&digests)?);
             stream.link_outcomes().then_some(())?;
         }
+        key.stream_mut().into_iter().for_each(|stream| stream.continue_behind_seeks());
         let has_its_tail = key.stream().is_none_or(|stream| {
             let tail = stream.tail.iter().map(|tail| tail.number.0);
             stream.ends_in_order() && are_below(tail, stream.meta.block_next)

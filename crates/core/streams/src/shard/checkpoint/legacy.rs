@@ -25,8 +25,11 @@ impl Piece {
                 later => Rules::of(later.since()),
             },
             Some(PartKey::Elements(..)) => Rules::V12,
-            Some(PartKey::FingerprintChunk(..)) => Rules::V15,
-            Some(PartKey::CancelledChunk(..) | PartKey::CancelledRunChunk(..)) => Rules::V17,
+            Some(
+                PartKey::FingerprintChunk(..)
+                | PartKey::CancelledChunk(..)
+                | PartKey::CancelledRunChunk(..),
+            ) => Rules::of(super::export::feature_of_part(name, value).since()),
             _ => Rules::V1,
         };
         self.parts.iter().any(|part| of_part(part) > rules)

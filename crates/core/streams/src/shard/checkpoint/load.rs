@@ -383,7 +383,8 @@ fn load_fingerprints(
     value: &Bytes,
 ) -> Result<(), Fault> {
     let ids = stream.idempotence.for_checkpoint().fingerprints.get_or_insert_default();
-    let is_in_order = ids.tier_mut(tier).load(chunk, request_ids::read_fingerprint_chunk(value)?);
+    let (records, entries) = ids.for_checkpoint(tier);
+    let is_in_order = records.load(chunk, request_ids::read_fingerprint_chunk(value, entries)?);
     if is_in_order { Ok(()) } else { Err(damaged("fingerprint chunk out of order")) }
 }
 

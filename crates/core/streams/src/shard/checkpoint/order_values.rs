@@ -3,41 +3,53 @@
 //! ```text
 //! key chunk   1 | count | (ms − previous | seq (− previous where ms is the same) | key) ...
 //!   key       0: unknown; 1: missing; 2 | hash u64 LE
-//! cancelled   1 | count | (ms − previous | seq (− previous where ms is the same)) ...
+//! cancelled   1 or 2 | count | (ms − previous | seq (− previous where ms is the same) | in 2: is foreign u8) ...
 //! ```
 //! An entry that no pending chunk of the group has is blocked. Cancelled runs are encoded as pending entries are.
 
 use base::EntryId;
 use bytes::Bytes;
 
+use super::values::version_of;
 use crate::api::error::Fault;
 use crate::data::by_key::order::Key;
+use crate::data::groups::cancelled::Exclusion;
 use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
+/// The version of a chunk of cancelled jobs among which is an entry that was redriven for another group.
+pub(super) const VERSION_FOREIGN: u8 = 2;
 
 const UNKNOWN: u8 = 0;
 const MISSING: u8 = 1;
 const HASH: u8 = 2;
 
 pub(super) fn put_key_chunk(chunk: &[(EntryId, Key)]) -> Bytes {
-    put_chunk(chunk, put_key)
+    put_chunk(chunk, VERSION, put_key)
 }
 
 pub(super) fn read_key_chunk(value: &Bytes) -> Result<Vec<(EntryId, Key)>, Fault> {
-    read_chunk(value, "key chunk", read_key)
+    read_chunk(value, "key chunk", VERSION, read_key)
 }
 
-pub(super) fn put_cancelled_chunk(chunk: &[(EntryId, ())]) -> Bytes {
-    put_chunk(chunk, |_, ()| {})
+pub(super) fn put_cancelled_chunk(chunk: &[(EntryId, Exclusion)]) -> Bytes {
+    if chunk.iter().any(|(_, why)| *why == Exclusion::Foreign) {
+        put_chunk(chunk, VERSION_FOREIGN, |to, why| to.put_bool(why == Exclusion::Foreign))
+    } else {
+        put_chunk(chunk, VERSION, |_, _| {})
+    }
 }
 
-pub(super) fn read_cancelled_chunk(value: &Bytes) -> Result<Vec<(EntryId, ())>, Fault> {
-    read_chunk(value, "chunk of cancelled jobs", |_| Ok(()))
+pub(super) fn read_cancelled_chunk(value: &Bytes) -> Result<Vec<(EntryId, Exclusion)>, Fault> {
+    let version = version_of(value, VERSION_FOREIGN);
+    read_chunk(value, "chunk of cancelled jobs", version, |from| {
+        let is_foreign = version == VERSION_FOREIGN && from.bool()?;
+        Ok(if is_foreign { Exclusion::Foreign } else { Exclusion::Cancelled })
+    })
 }
 
-fn put_chunk<T: Copy>(chunk: &[(EntryId, T)], put: fn(&mut Vec<u8>, T)) -> Bytes {
-    let mut to = vec![VERSION];
+fn put_chunk<T: Copy>(chunk: &[(EntryId, T)], version: u8, put: fn(&mut Vec<u8>, T)) -> Bytes {
+    let mut to = vec![version];
     let mut previous = EntryId::MIN;
     to.put_list(chunk, |to, (id, value)| {
         put_id_after(to, previous, *id);
@@ -50,9 +62,10 @@ fn put_chunk<T: Copy>(chunk: &[(EntryId, T)], put: fn(&mut Vec<u8>, T)) -> Bytes
 fn read_chunk<T>(
     value: &Bytes,
     what: &'static str,
-    read: fn(&mut Decoder) -> Result<T, Fault>,
+    version: u8,
+    read: impl Fn(&mut Decoder) -> Result<T, Fault>,
 ) -> Result<Vec<(EntryId, T)>, Fault> {
-    Decoder::decode(value, what, VERSION, |from| {
+    Decoder::decode(value, what, version, |from| {
         let mut previous = EntryId::MIN;
         from.list(|from| {
             previous = read_id_after(from, previous)?;

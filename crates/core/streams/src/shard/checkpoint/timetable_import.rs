@@ -27,8 +27,8 @@ use crate::data::timetable::record::{self, Fields, Record, position_of};
 use crate::encoding::primitives::{Decoder, Put};
 use crate::shard::restoring::Restoring;
 
-use super::import::COUNTER_MAX;
 use super::timetable::{put_summary, read_summary};
+use super::values::COUNTER_MAX;
 
 const VERSION: u8 = 1;
 

@@ -35,6 +35,10 @@ use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 use crate::shard::session::Session;
 
+/// The bound on the counters in a restored backup. No real counter reaches it, and a counter below it
+/// cannot overflow.
+pub(super) const COUNTER_MAX: u64 = 1 << 62;
+
 pub(super) const VERSION: u8 = 1;
 /// The encoding version of a stream part that includes the settings and counters for producers' ids.
 const VERSION_PRODUCERS: u8 = 2;

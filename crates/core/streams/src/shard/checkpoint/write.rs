@@ -282,7 +282,10 @@ impl Stream {
         if let Some(ids) = fingerprints {
             for tier in Tier::ALL {
                 let key = |chunk| PartKey::FingerprintChunk(stream, tier, chunk);
-                parts.add_chunks(ids.tier_mut(tier), key, request_ids::put_fingerprint_chunk);
+                let (records, entries) = ids.for_checkpoint(tier);
+                parts.add_chunks(records, key, |chunk| {
+                    request_ids::put_fingerprint_chunk(chunk, entries)
+                });
             }
         }
         // Their last parts are removed now, so nothing of them has to stay.
@@ -351,7 +354,7 @@ impl CheckpointParts {
         &mut self,
         map: &mut ChunkMap<K, V, MAX, impl Checksum<K, V>>,
         key: impl Fn(u64) -> PartKey,
-        encode: fn(&[(K, V)]) -> Bytes,
+        encode: impl Fn(&[(K, V)]) -> Bytes,
     ) {
         let changes = map.take_changes();
         for (chunk, items) in changes.put {

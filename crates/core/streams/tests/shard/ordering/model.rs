@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use streams::reply::Deleted;
 use streams::{Behaviour, Rules};
 
 /// The window of every RATE.
@@ -77,6 +78,14 @@ pub(super) struct Model {
     keep_outcomes_ms: Option<u64>,
     /// How and when each job has last ended.
     outcomes: BTreeMap<u64, (&'static str, u64)>,
+    /// For each dead letter, the id and the values of its job.
+    pub(super) letters: BTreeMap<u64, (u64, [Value; 2])>,
+    /// The jobs that a seek has reopened while they had a dead letter.
+    reopened: BTreeSet<u64>,
+    /// The position of a second group, which has no policy; `None` while it doesn't exist.
+    pub(super) plain_position: Option<u64>,
+    /// The entries that the second group skips, because a redrive has appended them.
+    pub(super) redriven_for_g: BTreeSet<u64>,
 }
 
 impl Model {
@@ -166,10 +175,12 @@ impl Model {
 
     /// XNACK FATAL releases the entry before it gives it up. A key that was in the line only for this
     /// retry thus leaves the line, and joins its end for the next entry.
-    pub(super) fn reject(&mut self, id: u64) {
+    pub(super) fn reject(&mut self, id: u64, now_ms: u64) {
         self.pending.entry(id).and_modify(|it| it.is_in_line = false);
         self.forget_keys_out_of_line();
         self.pending.remove(&id);
+        self.end(id, "dead", now_ms);
+        self.letters.insert(now_ms, (id, self.entries[&id]));
     }
 
     pub(super) fn redeliver(&mut self, id: u64) {
@@ -372,14 +383,48 @@ impl Model {
         if skips_blocked && position > self.position {
             self.blocked.clear();
         }
-        let is_forward = position > std::mem::replace(&mut self.position, position);
-        self.cancelled_ahead.retain(|id| is_forward && *id > position);
+        let before = std::mem::replace(&mut self.position, position);
+        let keeps_cancelled = position > before || self.rules.has(Behaviour::CancelledMeansEnded);
+        self.cancelled_ahead.retain(|id| keeps_cancelled && *id > position);
+        if self.rules.has(Behaviour::ReopeningVoidsOutcome) {
+            let first = self.entries.keys().next().copied().unwrap_or(u64::MAX);
+            let is_reopened = |id: &u64| *id > position && (first..=before).contains(id);
+            self.outcomes.retain(|id, _| !is_reopened(id));
+            self.reopened.extend(self.letters.values().map(|(id, _)| *id).filter(is_reopened));
+        }
         self.cancelled_runs.retain(|id, _| *id <= position);
         self.blocked.retain(|id| *id <= position);
         self.pending.range_mut(position + 1..).for_each(|(_, it)| it.forget_key());
     }
 
-    pub(super) fn redrive(&mut self, id: u64, now_ms: u64) {
+    /// Returns what becomes of the dead letter.
+    pub(super) fn redrive(&mut self, letter: u64, add_missing: bool, now_ms: u64) -> Deleted {
+        let (id, values) = self.letters[&letter];
+        let fate = if self.rules.has(Behaviour::CancelledMeansEnded)
+            && self.state(id, now_ms) == "cancelled"
+        {
+            Deleted::Missing
+        } else if self.entries.contains_key(&id) {
+            self.make_due(id, now_ms);
+            Deleted::Done
+        } else if add_missing {
+            self.entries.insert(now_ms, values);
+            self.levels.insert(now_ms, self.levels[&id]);
+            if self.rules.has(Behaviour::ReopeningVoidsOutcome) {
+                self.outcomes.remove(&id);
+            }
+            if self.plain_position.is_some() && self.rules.has(Behaviour::RedriveForOneGroup) {
+                self.redriven_for_g.insert(now_ms);
+            }
+            Deleted::Done
+        } else {
+            return Deleted::Kept;
+        };
+        self.letters.remove(&letter);
+        fate
+    }
+
+    fn make_due(&mut self, id: u64, now_ms: u64) {
         // The group learns the key only at its next read.
         self.overtaken_by.remove(&self.lane(id));
         self.reopen(id);
@@ -391,9 +436,31 @@ impl Model {
         }
     }
 
-    /// Whether the group has yet to read or to acknowledge an entry.
+    pub(super) fn first_unfinished(&self) -> Option<u64> {
+        let is_unfinished = |id: &u64| {
+            *id > self.position && !self.cancelled_ahead.contains(id)
+                || self.blocked.contains(id)
+                || self.pending.contains_key(id)
+        };
+        self.entries.keys().copied().find(is_unfinished)
+    }
+
+    pub(super) fn unread_in_plain_group(&self) -> impl Iterator<Item = u64> {
+        let unread = self.plain_position.into_iter().flat_map(|it| self.entries.range(it + 1..));
+        unread.map(|(id, _)| *id).filter(|id| !self.redriven_for_g.contains(id))
+    }
+
+    /// A claim of whatever is pending takes the keys of cancelled jobs from their workers.
+    pub(super) fn claim_cancelled_runs(&mut self) {
+        if self.rules.has(Behaviour::CancelledMeansEnded) {
+            self.cancelled_runs.clear();
+        }
+    }
+
+    /// Whether a group has yet to pass or to acknowledge an entry.
     pub(super) fn needs(&self, id: u64) -> bool {
         id > self.position
+            || self.plain_position.is_some_and(|it| id > it)
             || self.blocked.contains(&id)
             || self.pending.contains_key(&id)
             || self.cancelled_runs.contains_key(&id)
@@ -447,6 +514,9 @@ impl Model {
     fn reopen(&mut self, id: u64) {
         self.cancelled_ahead.remove(&id);
         self.cancelled_runs.remove(&id);
+        if self.rules.has(Behaviour::ReopeningVoidsOutcome) {
+            self.outcomes.remove(&id);
+        }
     }
 
     pub(super) fn keep_outcomes(&mut self, keep_ms: Option<u64>) {
@@ -477,6 +547,13 @@ impl Model {
     /// Returns the state that it finds.
     pub(super) fn cancel(&mut self, id: u64, now_ms: u64) -> &'static str {
         let found = self.state(id, now_ms);
+        if self.rules.has(Behaviour::CancelledMeansEnded) {
+            let has_deleted = self.delete_letters(id, found);
+            if found == "dead" || found == "unknown" && has_deleted {
+                self.end(id, "cancelled", now_ms);
+                return "dead";
+            }
+        }
         if !["waiting", "running", "retrying"].contains(&found) {
             return found;
         }
@@ -489,6 +566,17 @@ impl Model {
         self.blocked.remove(&id);
         self.end(id, "cancelled", now_ms);
         found
+    }
+
+    /// Deletes the dead letters that go when a job in this state is cancelled. Returns whether there were any.
+    fn delete_letters(&mut self, id: u64, state: &str) -> bool {
+        let before = self.letters.len();
+        if ["dead", "unknown"].contains(&state)
+            || self.reopened.contains(&id) && !["done", "cancelled"].contains(&state)
+        {
+            self.letters.retain(|_, (job, _)| *job != id);
+        }
+        self.letters.len() < before
     }
 
     /// The number of blocked entries at each level, the highest first.

@@ -30,8 +30,10 @@ pub(super) fn commands() -> Vec<Command> {
         "xcronsdue s @daily",
     ];
     let keeping = |kept| {
-        let is_named =
-            |option: PolicyOption| ![kept, Feature::Jobs].contains(&option.row().feature);
+        let is_named = |option: PolicyOption| {
+            let feature = option.row().feature;
+            feature != kept && feature.since() < Feature::Jobs.since()
+        };
         let patch = PolicyPatch::of(&Policy::default(), is_named).into();
         Command::Group(GroupCommand::UpdatePolicy { key: "s".into(), group: "g".into(), patch })
     };

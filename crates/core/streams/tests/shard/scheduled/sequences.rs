@@ -151,22 +151,27 @@ impl Test {
             no_overlap: false,
             fields: fields.clone(),
         };
-        let Reply::Text(name) = self.apply(&Command::Schedule(ScheduleCommand::Add(schedule)))
-        else {
-            panic!()
-        };
+        let reply = self.apply(&Command::Schedule(ScheduleCommand::Add(schedule)));
+        // No two entries of this test have the same fields.
+        if let Naming::Given(name) = &naming
+            && self.planned.iter().any(|it| it.name == name)
+        {
+            return assert_eq!(reply, Reply::Refused(streams::error::Refusal::ScheduledDiffers));
+        }
+        let Reply::Text(name) = reply else { panic!("{reply:?}") };
 
         assert!(naming.name().is_none_or(|given| *given == name));
         match (self.planned.iter().position(|it| it.name == name), naming) {
             (None, _) => {}
-            (Some(_), Naming::Given(_) | Naming::Request(_)) => return,
             (Some(at), Naming::Replacing(_)) => {
                 let old = self.planned.remove(at);
                 if repeat.is_some() && old.repeat == repeat {
                     due_ms = old.due_ms;
                 }
             }
-            (Some(_), Naming::Made) => panic!("{name:?} is taken"),
+            (Some(_), Naming::Made | Naming::Given(_) | Naming::Request(_)) => {
+                panic!("{name:?} is taken")
+            }
         }
         self.plan(Planned { due_ms, name, fields, repeat });
     }

@@ -23,6 +23,14 @@ impl Words {
         }
     }
 
+    /// `freekeys key group min-idle consumer name`.
+    pub(super) fn free_keys(&mut self, key: Bytes) -> Command {
+        let group = self.bytes();
+        let min_idle_ms = self.number();
+        let consumer = self.after("consumer", Self::bytes);
+        Command::Settlement(SettlementCommand::FreeKeys { key, group, consumer, min_idle_ms })
+    }
+
     /// `xcancel key group id reason text`, or `xcomplete key group id result`.
     pub(super) fn job_command(&mut self, name: &str, key: Bytes) -> Command {
         let group = self.bytes();
@@ -42,6 +50,9 @@ pub(super) fn shown(state: &JobState) -> String {
         JobState::Waiting(cause) => format!("for {}", cause.name()),
         JobState::Running { consumer, deliveries } => format!("{} {deliveries}", text(consumer)),
         JobState::Retrying { due_in_ms, reason, .. } => format!("in {due_in_ms} {}", text(reason)),
+        JobState::Snoozed { due_in_ms, reason, .. } => {
+            format!("snoozed for {due_in_ms} {}", text(reason))
+        }
         JobState::Ended { end: End::Done(JobResult::Dropped), .. } => "(dropped)".to_owned(),
         JobState::Ended { end: End::Done(JobResult::None), .. } | JobState::Unknown => {
             String::new()

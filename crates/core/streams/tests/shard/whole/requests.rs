@@ -48,6 +48,10 @@ impl Dialect for Encoded {
         String::from_utf8(name.to_vec()).ok()
     }
 
+    fn removes(&self, _: &str) -> bool {
+        false
+    }
+
     fn value_of(&self, reply: &Reply<Entry>) -> Value {
         Value::Bulk(reply.encode())
     }

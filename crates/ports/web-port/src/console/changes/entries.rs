@@ -99,7 +99,11 @@ fn appender(visit: &Visit<'_>, key: &Bytes) -> Result<Backend, CallFailure> {
 fn producer(visit: &Visit<'_>, content: &str) -> Option<RequestName> {
     let mut digest = sha1_smol::Sha1::from(visit.params.get("once")?);
     digest.update(content.as_bytes());
-    Some(RequestName { name: format!("console:{}", digest.digest()).into(), former_name: None })
+    Some(RequestName {
+        name: format!("console:{}", digest.digest()).into(),
+        former_name: None,
+        first_wins: true,
+    })
 }
 
 async fn append_all(

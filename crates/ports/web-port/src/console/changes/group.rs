@@ -8,6 +8,7 @@ use port_common::group::GroupCall;
 use port_common::limits::ITEMS_MAX;
 use port_common::policy::complete;
 use port_common::rights::Operation;
+use streams::Rules;
 use streams::command::{Command, GroupCommand, GroupStart, Nack, NackMode, SettlementCommand};
 use streams::controls::Pause;
 use streams::jobs::JobState;
@@ -68,19 +69,19 @@ pub(super) async fn set_policy(visit: &Visit<'_>) -> Result<Change, CallFailure>
     Ok(Change {
         operation: Operation::SetPolicy,
         command: setting(&new),
-        question: policy_question(&group, &old, &new),
+        question: policy_question(&group, &old, &new, Rules::of(backend.shards.format())),
         back: Link::group(&key, &group),
         done: Done::Saved,
     })
 }
 
-fn policy_question(group: &[u8], old: &Policy, new: &Policy) -> Option<Question> {
+fn policy_question(group: &[u8], old: &Policy, new: &Policy, rules: Rules) -> Option<Question> {
     let name = names::short(group);
     let mut losses = Vec::new();
     if *new == Policy::default() {
         losses.push("Nothing is then delivered again by itself.");
     }
-    if old.protect && !new.protect {
+    if Policy::protects(Some(old), rules) && !Policy::protects(Some(new), rules) {
         losses.push("Retention then removes entries that the group has not handled.");
     }
     if old.keeps_order() && (!new.keeps_order() || old.key_field() != new.key_field()) {

@@ -168,7 +168,7 @@ impl Subject<'_> {
         let next = scanned.next.map(|id| first.clone().with("from", id));
         let rows = scanned.found.iter().map(|(id, letter)| self.row(*id, letter));
         let add_missing =
-            "If its stream no longer has an entry, a redrive appends it anew, for all groups";
+            "If its stream no longer has an entry, a redrive appends it anew, for its own group";
         html! {
             form method="post" action=(self.to(Action::Redrive)) {
                 div.tools {

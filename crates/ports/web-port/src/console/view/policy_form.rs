@@ -25,7 +25,8 @@ fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
         PolicyOption::DeadLetter => {
             return ("Dead-letter stream", names::short(&usual_dead_letter_stream(key)));
         }
-        PolicyOption::Protect => ("Keep unhandled entries from retention (PROTECT)", ""),
+        PolicyOption::Protect => ("Keep unfinished jobs from retention (PROTECT, the default)", ""),
+        PolicyOption::NoProtect => ("Let retention remove unfinished jobs (NOPROTECT)", ""),
         PolicyOption::OrderBy => ("Keep the order by this field (ORDERBY)", "none, or customer"),
         PolicyOption::MaxPending => ("Most pending entries (MAXPENDING)", "no limit"),
         PolicyOption::Jitter => ("Jitter in percent", "none, or 20"),

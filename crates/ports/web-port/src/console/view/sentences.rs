@@ -90,6 +90,7 @@ pub(crate) fn policy(policy: Option<&Policy>) -> String {
         policy.deliveries_max.map(|max| format!("at most {}", deliveries_text(max))),
         policy.has_lone_dead_letter().then(|| "dead letters only by rejection".to_owned()),
         policy.protect.then(|| "protected from retention".to_owned()),
+        policy.no_protect.then(|| "retention may remove unfinished jobs".to_owned()),
         policy.order_by.as_ref().map(|field| format!("in order by {}", names::short(field))),
         count(policy.pending_max).map(|max| format!("at most {max} pending")),
         policy.fair_by.as_ref().map(|field| format!("in turns by {}", names::short(field))),

@@ -50,8 +50,9 @@ impl AddAll {
 
 impl AddMulti {
     pub(super) fn properties(&self) -> Properties<'_> {
+        let of_producers = self.appends().filter_map(|it| it.producer.as_ref()?.feature());
         // Memory is checked for each stream separately.
-        grows(Feature::MultiAppends, Many(self.keys()))
+        grows(of_producers.fold(Feature::MultiAppends, Feature::later), Many(self.keys()))
             .in_role(Role::Append)
             .with_list(self)
             .adding(Adds::Nothing)

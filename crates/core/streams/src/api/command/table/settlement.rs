@@ -34,8 +34,12 @@ impl SettlementCommand {
                 .with(group)
                 .with(reason)
                 .changing(slice::from_ref(id))
-                .reading(Reads::Entries(slice::from_ref(id)))
-                .adding(Adds::Cancelled(key))
+                .reading(Reads::Cancelled(group, *id))
+                .adding(Adds::Cancelled(key)),
+            Self::FreeKeys { key, group, consumer, .. } => changes(Feature::FreedKeys, One(key))
+                .with(group)
+                .with_bytes(consumer.as_ref().map_or(0, Bytes::len))
+                .working(Work::InReply)
                 .keeping_entries(),
             Self::Nack(nack) => changes(of_nack(nack), One(&nack.key))
                 .in_role(Role::MayAppend)

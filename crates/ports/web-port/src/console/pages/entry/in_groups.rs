@@ -92,7 +92,10 @@ impl Subject<'_> {
                     in_line(&holds)
                 }
             }
-            JobState::Running { .. } | JobState::Retrying { .. } | JobState::Parked { .. } => self
+            JobState::Running { .. }
+            | JobState::Retrying { .. }
+            | JobState::Snoozed { .. }
+            | JobState::Parked { .. } => self
                 .pending_in(group, state.name())
                 .await?
                 .unwrap_or_else(|| html! { "It has just ended." }),

@@ -1,0 +1,68 @@
+//! Samples of what format 18 adds.
+
+use base::EntryId;
+use streams::ContentHash;
+use streams::command::{Command, Stamp};
+use streams::error::Refusal;
+use streams::jobs::{JobState, JobStates};
+use streams::reply::Reply;
+use streams::{Batch, Rules, State};
+
+use crate::script::command;
+use crate::stored::Stored;
+
+pub(super) fn commands() -> Vec<Command> {
+    let lines = [
+        "freekeys s g 100",
+        "freekeys s g 0 consumer ann",
+        "xgroup setpolicy s g noprotect",
+        "xgroup patch s g no_protect",
+    ];
+    let mut all = Vec::from(lines.map(command));
+    // With every combination of the flags that say which parts of a producer follow.
+    for flags in 8..32 {
+        let mut add = crate::request_ids::following(3, 2);
+        let producer = add.producer.as_mut().unwrap();
+        let has = |flag: u8| flags & flag != 0;
+        producer.former_name = has(1).then(|| "old".into());
+        producer.answered = has(2).then_some(1);
+        producer.follows = has(4).then_some(2);
+        producer.content = has(8).then(|| ContentHash::of(&[]));
+        producer.former_id = has(16).then(|| b"all"[..].into());
+        all.extend(super::rules_15::in_each_form(add));
+    }
+    all
+}
+
+pub(super) fn replies<E>() -> [Reply<E>; 4] {
+    let snoozed = JobState::Snoozed { deliveries: 2, due_in_ms: 30, reason: "later".into() };
+    [
+        Reply::Jobs(JobStates { states: vec![snoozed], keeps_outcomes: false }),
+        Reply::Refused(Refusal::ProtectBesideNoProtect),
+        Reply::Refused(Refusal::RequestIdReused { first_id: EntryId::new(7, 8), entries_count: 2 }),
+        Reply::Refused(Refusal::ScheduledDiffers),
+    ]
+}
+
+/// Has a request id with its number of entries, a job that was redriven for another group, and a seek that has
+/// reopened jobs.
+pub(crate) fn state() -> State {
+    let lines = [
+        "ensure s g 0 deadletter {s}:dead keepoutcomes 1000",
+        "ensure s other 0 noprotect",
+        "xaddall s idmp p 1 k=a k=b",
+        "xreadgroup group g ann streams s >",
+        "xack s g 1-0",
+        "xgroup setid s g 0",
+        "xnack s g fatal 1-1",
+        "xdel s 1-1",
+        "xredrive {s}:dead addmissing 1-0",
+    ];
+    let mut shard = Stored::under(Rules::V18);
+    lines.iter().for_each(|line| drop(shard.apply(Stamp { now_ms: 1 }, &command(line))));
+    shard.state
+}
+
+pub(super) fn batch() -> Batch {
+    Batch { rules: Rules::V18, ..Batch::default() }
+}
