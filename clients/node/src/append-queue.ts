@@ -284,8 +284,8 @@ export function isAll(request: Append["request"]): request is AppendAllRequest {
 /** A request of one entry, in the form that can share a batch. */
 function asSingle(request: Append["request"]): Append["request"] {
   if (!isAll(request) || request.entries?.length !== 1) return request;
-  const { stream, entries, lastId, producer, requestId } = request;
-  return { streamText: stream, fields: entries[0]?.fields, lastId, producer, requestId };
+  const { stream, entries, lastId, producer, requestId, firstWins } = request;
+  return { streamText: stream, fields: entries[0]?.fields, lastId, producer, requestId, firstWins };
 }
 
 export function randomName(): string {

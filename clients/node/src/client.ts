@@ -37,10 +37,12 @@ export interface ClientOptions extends Settings {
 }
 
 export interface AppendOptions {
-  /** An id of your own, such as an order's number. A later append with it, by the same producer, adds nothing. */
+  /** An id of your own, such as an order's number. A later append with it, by the same producer, adds nothing. With other fields it throws. */
   requestId?: string | number | bigint | undefined;
   /** Whose `requestId` it is; `app` by default. */
   producer?: string | undefined;
+  /** A later append with the same `requestId` succeeds although its fields differ. */
+  firstWins?: boolean | undefined;
   /** The append throws `Conflict` unless this is the stream's last id. A new stream has "0". */
   lastId?: string;
 }
@@ -117,8 +119,8 @@ export class Client {
    * slot, as `{bank}:ada` and `{bank}:feed` do. A `Conflict` names its `stream`.
    */
   async appendMulti(appends: readonly StreamAppend[], options: Omit<AppendOptions, "lastId"> = {}): Promise<string[][]> {
-    const names = { producer: SHARED_PRODUCER, requestId: randomName(), ...ownId(options) };
-    const request = { appends: appends.map(streamAppendMessage), ...names };
+    const { firstWins = true, ...names } = { producer: SHARED_PRODUCER, requestId: randomName(), ...ownId(options) };
+    const request = { appends: appends.map(streamAppendMessage), firstWins, ...names };
     const attempt: Attempt<AppendMultiResponse__Output> = (node, ...rest) => node.streams.appendMulti(request, ...rest);
     const streams = appends.map((it) => it.stream).join(",");
     const sent = this.#tracing.sending(streams, request.appends.flatMap((it) => it.entries), () => this.#nodes.call(attempt, true, appends[0]?.stream));
@@ -247,10 +249,10 @@ function addIfUnknown(metadata: Record<string, string>): (error: unknown) => nev
 }
 
 /** The producer and the request id by which a node knows a repeated append, if the caller has chosen them. */
-function ownId({ requestId, producer = "app", ...rest }: AppendOptions): { producer?: string; requestId?: string } {
+function ownId({ requestId, producer = "app", firstWins = false, ...rest }: AppendOptions): { producer?: string; requestId?: string; firstWins?: boolean } {
   refuseUnknown(rest);
   if (requestId === undefined) return {};
   // The encoder has always made text of a number. Of `null` or an object it would make the same id for all.
   if (!["string", "number", "bigint"].includes(typeof requestId)) throw new TypeError("requestId must be text or a number");
-  return { producer, requestId: String(requestId) };
+  return { producer, requestId: String(requestId), firstWins };
 }

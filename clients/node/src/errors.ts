@@ -69,6 +69,28 @@ export class NoOutcome extends WeirError {
   }
 }
 
+/** A job is done, but its result was not kept. */
+export class ResultDropped extends WeirError {
+  constructor(id: string) {
+    const cause = "it was over 8 KiB or no JSON, as the worker's log says, or the cluster had no room for it";
+    super(`job ${id} is done, but its result was dropped: ${cause}`, { code: status.FAILED_PRECONDITION, reason: "RESULT_DROPPED" });
+  }
+}
+
+/** A redrive has left `kept` dead letters where they are. It has given the `redriven` others back to their group. */
+export class LettersKept extends WeirError {
+  constructor(
+    readonly redriven: number,
+    readonly kept: number,
+    addMissing: boolean,
+  ) {
+    const cause = addMissing
+      ? "the group has no room for them, or they have no fields; try again when it has fewer waiting jobs"
+      : "their entries no longer exist; `addMissing: true` appends those anew";
+    super(`${redriven} dead letters were redriven, but ${kept} stay, because ${cause}`, { code: status.FAILED_PRECONDITION, reason: "LETTERS_KEPT" });
+  }
+}
+
 /** A job has no result, because it is dead or was cancelled. */
 export class JobFailed extends WeirError {
   constructor(message: string) {

@@ -2,7 +2,7 @@
 
 import { type BatchHandler, type BatchOptions, workInBatches } from "./batches";
 import { checkedOptions, jobIdMessage, refuseUnknown, whole } from "./entry";
-import { WeirError } from "./errors";
+import { LettersKept, WeirError } from "./errors";
 import type { DeclareGroupResponse__Output } from "./generated/weir/v1/DeclareGroupResponse";
 import type { Group__Output } from "./generated/weir/v1/Group";
 import type { Job__Output } from "./generated/weir/v1/Job";
@@ -25,6 +25,7 @@ export interface PolicyOptions {
   maxDeliver?: number | undefined;
   /** With `maxDeliver`, `{STREAM}:dead` by default. */
   deadLetter?: string | undefined;
+  /** With `false`, retention and idle time may remove the group's unfinished jobs. */
   protect?: boolean | undefined;
   orderBy?: string | undefined;
   maxPending?: number | undefined;
@@ -58,7 +59,7 @@ const FIELDS: Record<keyof PolicyOptions, string[]> = {
 export interface DeclareOptions extends PolicyOptions {
   /** A new group skips the entries that the stream has already. */
   fromEnd?: boolean | undefined;
-  /** Removes finished entries this long after their append. Refused while another group of the stream lacks `protect`. */
+  /** Removes finished entries this long after their append. If the stream keeps entries for longer, it goes on doing so. */
   keepFinishedMs?: number | undefined;
   /** Gets the warnings; by default `console.warn`. */
   warn?: Warn | undefined;
@@ -120,9 +121,10 @@ export class Group<J extends Job = Job> {
    */
   async declare({ fromEnd, keepFinishedMs, warn = warnOnConsole, ...options }: DeclareOptions = {}): Promise<this> {
     const named = Object.entries(FIELDS).filter(([name]) => options[name as keyof PolicyOptions] !== undefined);
+    const fields = [...named.flatMap(([, fields]) => fields), ...(options.protect === false ? ["no_protect"] : [])];
     const request = {
       ...this.#names,
-      patch: { options: named.flatMap(([, fields]) => fields), policy: policyOf(this.stream, options) },
+      patch: { options: fields, policy: policyOf(this.stream, options) },
       position: fromEnd ? { end: true } : null,
       keepFinishedMs: keepFinishedMs === undefined ? undefined : whole("keepFinishedMs", keepFinishedMs),
     };
@@ -171,19 +173,22 @@ export class Group<J extends Job = Job> {
   }
 
   /**
-   * Ends a job unless it has ended, and returns the state in which it was. After `running`, the work may still happen. If a
-   * node fails meanwhile, the call is repeated, and may find that it has already cancelled the job.
+   * Ends a job that is not done, and returns the state in which it was. After `running`, the work may still happen. A dead job's
+   * dead letter is deleted. If a node fails meanwhile, the call is repeated. It may then find that it has already cancelled the job, or
+   * throw `UnknownOutcome` if the group keeps no outcomes.
    */
   async cancel(id: string, options: { reason?: string | undefined } = {}): Promise<JobState> {
     const { reason = "", ...unknown } = checkedOptions(options, '{ reason: "withdrawn" }');
     refuseUnknown(unknown);
     const request = { ...this.#names, id: jobIdMessage(id), reason: cut(String(reason)) };
-    return new JobState(await this.#nodes.call<Job__Output>((node, ...rest) => node.groups.cancelJob(request, ...rest), true));
+    // A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
+    const isKnown = (job: Job__Output) => job.state !== "JOB_STATE_UNKNOWN";
+    return new JobState(await this.#nodes.call<Job__Output>((node, ...rest) => node.groups.cancelJob(request, ...rest), isKnown));
   }
 
   /**
-   * Gives all its dead letters back to the group. Those whose entries no longer exist are `kept`, unless `addMissing` appends
-   * them anew. All groups of the stream then get them.
+   * Gives all its dead letters back to the group. Throws `LettersKept` if some stay, because their entries no longer exist.
+   * `addMissing` appends those anew, and the stream's other groups skip them.
    */
   async redrive({ addMissing = false, ...rest } = {}): Promise<{ redriven: number; kept: number }> {
     refuseUnknown(rest);
@@ -195,6 +200,7 @@ export class Group<J extends Job = Job> {
       total.kept += Number(step.kept);
       request.pageToken = step.nextPageToken;
     } while (request.pageToken.length > 0);
+    if (total.kept > 0) throw new LettersKept(total.redriven, total.kept, addMissing);
     return total;
   }
 
@@ -234,6 +240,7 @@ function policyOf(stream: string, options: PolicyOptions): Policy {
     deliveriesMax: whole("maxDeliver", maxDeliver),
     deadLetterStream: deadLetter ?? (maxDeliver ? usualDeadLetter : ""),
     protect,
+    noProtect: protect === false || undefined,
     controls: unlessEmpty({ orderBy, pendingMax: whole("maxPending", maxPending), jitterPercent: whole("jitterPercent", jitterPercent) }),
     quotas: unlessEmpty({
       fairBy,

@@ -3,7 +3,8 @@
 export type { BatchHandler, BatchOptions } from "./batches";
 export { type AppendOptions, Client, type ClientOptions, type StreamAppend, type When } from "./client";
 export { Entry, type Fields } from "./entry";
-export { Conflict, InvalidPayload, JobFailed, NoOutcome, PositionLost, Trimmed, Unavailable, UnknownOutcome, WaitTimeout, WeirError } from "./errors";
+export { Conflict, InvalidPayload, JobFailed, LettersKept, NoOutcome, PositionLost, ResultDropped, Trimmed } from "./errors";
+export { Unavailable, UnknownOutcome, WaitTimeout, WeirError } from "./errors";
 export type { DeclareOptions, Depth, Group, GroupOptions, PolicyOptions } from "./group";
 export { type Handler, Job, Reject, Retry, Snooze } from "./job";
 export type { JobState, StateName } from "./job-state";

@@ -1,7 +1,7 @@
 // `JobState`: where a job is in its life, and how it has ended. Results are JSON.
 
 import { idOf, withoutLoss } from "./entry";
-import { JobFailed, NoOutcome } from "./errors";
+import { JobFailed, NoOutcome, ResultDropped } from "./errors";
 import type { Job__Output } from "./generated/weir/v1/Job";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { RetryRules } from "./job";
@@ -23,6 +23,8 @@ export class JobState {
   readonly deliveries: number;
   /** The time until a retry. */
   readonly dueInMs: number;
+  /** The job is retrying because its worker has put it off, and not because it has failed. */
+  readonly snoozed: boolean;
   /** Why the job is retrying, parked, dead or cancelled. */
   readonly reason: string;
   readonly endedAt: Date | undefined;
@@ -38,6 +40,7 @@ export class JobState {
     this.consumer = job.consumer;
     this.deliveries = Number(job.deliveries);
     this.dueInMs = Number(job.dueInMs);
+    this.snoozed = job.snoozed;
     this.reason = job.reason;
     this.endedAt = job.endedMs === undefined ? undefined : new Date(Number(job.endedMs));
     this.rawResult = job.result;
@@ -49,14 +52,15 @@ export class JobState {
   }
 
   /**
-   * What the handler has returned; undefined if that was dropped. A Redis client's result that is no JSON comes as text. Throws
-   * `JobFailed` for a dead or cancelled job, and `NoOutcome` for any other that is not done.
+   * What the handler has returned. A Redis client's result that is no JSON comes as text. Throws `JobFailed` for a dead or cancelled
+   * job, `NoOutcome` for any other that is not done, and `ResultDropped` if the result was not kept.
    */
   get result(): unknown {
     if (this.name !== "done") {
       const message = `job ${this.id} is ${this.name}${this.reason && ": "}${this.reason}`;
       throw this.hasEnded ? new JobFailed(message) : new NoOutcome(message);
     }
+    if (this.resultDropped) throw new ResultDropped(this.id);
     const text = this.rawResult?.toString();
     try {
       return text === undefined ? undefined : parse(text);
@@ -67,7 +71,7 @@ export class JobState {
 
   /** With the `result` of a job that is done, in the place of `rawResult`. */
   toJSON(): object {
-    return { ...this, rawResult: undefined, result: this.name === "done" ? this.result : undefined };
+    return { ...this, rawResult: undefined, result: this.name === "done" && !this.resultDropped ? this.result : undefined };
   }
 }
 

@@ -180,18 +180,21 @@ export class Nodes {
   }
 
   /** Sends a request until a node answers it, or it must not be sent again. With a `stream`, it goes to that one's leader. */
-  call<T>(attempt: Attempt<T>, repeatable: boolean, stream?: string): Promise<T> {
+  call<T>(attempt: Attempt<T>, repeatable: Repeatable<T>, stream?: string): Promise<T> {
     return this.gates.unary.inTurn((deadline) => this.callAtOnce(attempt, repeatable, stream, deadline));
   }
 
   /** As `call`, but it waits for no other call. */
-  async callAtOnce<T>(attempt: Attempt<T>, repeatable: boolean, stream?: string, deadline = performance.now() + this.timeoutMs): Promise<T> {
+  async callAtOnce<T>(attempt: Attempt<T>, repeatable: Repeatable<T>, stream?: string, deadline = performance.now() + this.timeoutMs): Promise<T> {
     let limitMs = FIRST_ATTEMPT_MS;
     let mayHaveHappened = false;
     for (let failures = 0; ; failures++) {
       const began = performance.now();
       const response = await this.once(this.nodeFor(stream), attempt, Math.min(limitMs, deadline - began), repeatable ? undefined : deadline);
-      if (!(response instanceof Failure)) return response;
+      if (!(response instanceof Failure)) {
+        if (mayHaveHappened && typeof repeatable === "function" && !repeatable(response)) throw new UnknownOutcome(INCONCLUSIVE);
+        return response;
+      }
       mayHaveHappened ||= response.mayHaveHappened;
       const mayRepeat = response.error.isTemporary && (repeatable || !mayHaveHappened);
       const pause = pauseMs(failures);
@@ -271,3 +274,11 @@ export class Nodes {
 export function pauseMs(failures: number): number {
   return (Math.min(50 * 2 ** failures, 1000) * (1 + Math.random())) / 2;
 }
+
+/**
+ * Whether a call is sent again after an attempt that may have taken effect. A function means that it is, and says whether a response then
+ * still tells what has happened.
+ */
+type Repeatable<T> = boolean | ((response: T) => boolean);
+
+const INCONCLUSIVE = "the reply to an attempt was lost, and the repeated call can't tell whether that attempt has taken effect";

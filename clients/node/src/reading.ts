@@ -25,8 +25,13 @@ export interface ReadOptions {
   where?: string | undefined;
   /** Only the entries with this field. */
   having?: FieldFilter | undefined;
-  /** Throws `Trimmed` if entries after the reader's position were trimmed. By default the process emits a warning. */
+  /** Throws `Trimmed` if entries after the reader's position were trimmed. On by default if `after` is an id other than 0. Otherwise the process emits a warning. */
   throwIfTrimmed?: boolean | undefined;
+  /**
+   * Throws `PositionLost` if the stream is deleted, expires or is restored to an earlier state. So does `until`. On by default if `after` is
+   * an id other than 0. Otherwise a follower emits a warning.
+   */
+  throwIfLost?: boolean | undefined;
   /** Ends the loop. */
   signal?: AbortSignal | undefined;
 }
@@ -41,13 +46,8 @@ export interface RangeOptions extends ReadOptions {
 }
 
 export interface FollowOptions extends ReadOptions {
-  /** Ends the loop after the first entry with this field. `"done"` also ends it at `done: false`, and `{ done: true }` doesn't. */
+  /** Ends the loop after the first entry with this field. `"done"` ends it at any value but `false`, `0`, `no`, `null` and `none`. */
   until?: FieldFilter | undefined;
-  /**
-   * Throws `PositionLost` if the stream is deleted, expires or is restored to an earlier state. So does `until`. By default the process
-   * emits a warning.
-   */
-  throwIfLost?: boolean | undefined;
   /** Called once the loop has received all entries that existed at its start. */
   onCaughtUp?: (() => unknown) | undefined;
   /** Called with each id up to which the loop has received all matches. */
@@ -55,13 +55,15 @@ export interface FollowOptions extends ReadOptions {
 }
 
 export async function* read(nodes: Nodes, stream: string, all: RangeOptions): AsyncGenerator<Entry> {
-  const { before, reverse, limit, endAtLast, ...options } = all;
+  const { before, reverse, limit, endAtLast, throwIfLost, ...options } = all;
+  const reportPositionLost = throwIfLost ?? resumes(options);
   const end = before === undefined ? null : idBefore(idMessage(before));
   const request = { ...requestOf(options), streamText: stream, end, reverse, limit: whole("limit", limit), endAtLast, allowEmptyPages: true };
   const isDone = () => limit !== undefined && request.limit === 0;
-  const start = (node: Node) => node.streams.range(request, nodes.metadataFor(node));
+  const start = (node: Node) => node.streams.range({ ...request, reportPositionLost }, nodes.metadataFor(node));
   for await (const response of responses(nodes, { kind: "range", start, isDone, signal: options.signal })) {
     if (request.having || endAtLast) checkKnowsOptions(response);
+    if (response.positionLost) throw new PositionLost(stream, idOf(request.after), idOf(response.positionLost.lastId));
     yield* entriesOf(stream, response, options);
     if (response.end && !reverse) request.end = response.end;
     const last = response.examined?.lastId ?? response.entries.at(-1)?.id;
@@ -83,7 +85,7 @@ export async function* follow(nodes: Nodes, stream: string, all: FollowOptions):
     if (response.positionLost) {
       const lost = new PositionLost(stream, idOf(request.after), idOf(response.positionLost.lastId));
       // A reader that waits for an end would wait for ever.
-      if (throwIfLost || until) throw lost;
+      if ((throwIfLost ?? resumes(options)) || until) throw lost;
       process.emitWarning(lost.message, "PositionLost");
     }
     yield* entriesOf(stream, response, options);
@@ -132,13 +134,18 @@ function startOf(after?: string, since?: Date): EntryId__Output | null {
   return idBefore(idMessage(String(whole("since", since.getTime()))));
 }
 
+/** Whether a reader resumes after an id. It must then miss nothing, so by default a gap is an error. */
+function resumes({ after }: ReadOptions): boolean {
+  return after !== undefined && idOf(idMessage(after)) !== "0-0";
+}
+
 function entriesOf(stream: string, response: Omit<RangeResponse__Output, "end">, options: ReadOptions): Entry[] {
   if (options.where && !response.examined) {
     throw new WeirError("the node is too old for `where`", { code: status.UNIMPLEMENTED, reason: "NO_FILTERS" });
   }
   if (response.trimmedId) {
     const trimmed = new Trimmed(stream, idOf(response.trimmedId));
-    if (options.throwIfTrimmed) throw trimmed;
+    if (options.throwIfTrimmed ?? resumes(options)) throw trimmed;
     process.emitWarning(trimmed.message, "Trimmed");
   }
   return response.entries.map((entry) => new Entry(entry));

@@ -93,7 +93,7 @@ test("a follower learns of its position, the present, the end and a loss", async
 test("entries are appended once, scheduled and read", async (t) => {
   const { client } = await temporaryServer(t);
   const first = await client.append("s", { text: "Köln", bytes: Buffer.of(255) }, { requestId: "7" });
-  assert.equal(await client.append("s", { text: "again" }, { requestId: "7" }), first);
+  assert.equal(await client.append("s", { text: "again" }, { requestId: "7", firstWins: true }), first);
   assert(await client.unschedule("s", await client.schedule("s", { text: "never" }, { delayMs: 3_600_000 })));
   await client.schedule("s", { text: "later" }, { delayMs: 50 });
   assert.equal((await nextEntry(client, "s", first)).get("text"), "later");
@@ -353,7 +353,9 @@ test("a log is appended on a condition, searched and resumed", async (t) => {
   assert.deepEqual(await numbers({ after: ids[38], throwIfTrimmed: true }), [39]);
   await assert.rejects(client.follow("s", { after: ids[37], throwIfTrimmed: true }).next(), { name: "Trimmed", trimmedId: ids[38] });
   const warnings = t.mock.method(process, "emitWarning", () => {}).mock;
-  assert.deepEqual(await numbers({ after: ids[37] }), [39]);
+  await assert.rejects(numbers({ after: ids[37] }), { name: "Trimmed" });
+  await assert.rejects(client.read("deleted", { after: ids[37] }).next(), { name: "PositionLost" });
+  assert.deepEqual(await numbers({ after: ids[37], throwIfTrimmed: false }), [39]);
   const warning = [`entries of s up to ${ids[38]} were trimmed before they were read`, "Trimmed"];
   assert.deepEqual(warnings.calls.map((call) => call.arguments), [warning]);
 
@@ -481,3 +483,12 @@ for (const kind of ["follower", "worker"]) {
     await assert.rejects(done, /the third call/);
   });
 }
+
+test("a request id with other fields is refused, unless the first wins", async (t) => {
+  const { client } = await temporaryServer(t);
+  const append = (state, options) => client.append("orders", { state }, { requestId: "order-7", ...options });
+  const first = await append("placed");
+  assert.equal(await append("placed"), first);
+  await assert.rejects(append("paid"), { reason: "REQUEST_ID_REUSED" });
+  assert.equal(await append("paid", { firstWins: true }), first);
+});

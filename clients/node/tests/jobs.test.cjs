@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const { once } = require("node:events");
 const { test } = require("node:test");
-const { JobFailed, NoOutcome, WaitTimeout } = require("weir-client");
+const { JobFailed, NoOutcome, ResultDropped, WaitTimeout } = require("weir-client");
 const { temporaryServer } = require("weir-client/testing");
 
 const HOUR_MS = 3_600_000;
@@ -20,7 +20,8 @@ test("a result is kept as JSON, or is dropped with a warning", async (t) => {
   const states = await Promise.all(ids.map((id) => group.wait(id)));
   stop.abort();
   await working;
-  assert.deepEqual(states.map((it) => it.result), [undefined, returned[1], undefined, undefined]);
+  assert.deepEqual(states.slice(0, 2).map((it) => it.result), [undefined, returned[1]]);
+  assert.throws(() => states[2].result, ResultDropped);
   assert.deepEqual(states.map((it) => it.resultDropped), [false, false, true, true]);
   assert.match(warnings.join("\n"), /cannot be stored as JSON.*\n.*9002 bytes/);
 });

@@ -39,7 +39,7 @@ def take_away(client: weir.Client, then: groups_pb2.Action = groups_pb2.EXTEND) 
 
 def test_entries_are_appended_once_scheduled_and_read(weir_client: weir.Client) -> None:
     first = weir_client.append("s", {"text": "Köln", "bytes": b"\xff"}, request_id="7")
-    assert weir_client.append("s", {"text": "again"}, request_id="7") == first
+    assert weir_client.append("s", {"text": "again"}, request_id="7", first_wins=True) == first
     assert weir_client.unschedule("s", weir_client.schedule("s", {"text": "never"}, delay=3600))
     weir_client.schedule("s", {"text": "later"}, delay=0.05)
 
@@ -485,7 +485,7 @@ def test_a_log_is_appended_on_a_condition_searched_and_resumed(weir_client: weir
 
     weir_client.call(lambda node: node.streams.TrimStream, streams_pb2.TrimStreamRequest(stream="s", trim={"newest": 1}))
     assert numbers(raise_if_trimmed=True) == numbers(after=ids[38], raise_if_trimmed=True) == [39]
-    assert numbers(after=ids[37]) == [39]
+    assert numbers(after=ids[37], raise_if_trimmed=False) == [39]
     assert f"up to {ids[38]} were trimmed" in caplog.text
     with pytest.raises(weir.Trimmed):
         next(iter(weir_client.follow("s", after=ids[37], raise_if_trimmed=True)))
@@ -630,3 +630,29 @@ def test_a_call_goes_on_after_missing_heartbeats_and_after_a_404_of_a_method_tha
         else:
             weir.Client(node.address, timeout=120).group("s", "g").worker(lambda _: None).run()
     node.server.stop(None)
+
+
+def test_a_request_id_with_other_entries_is_refused_unless_the_first_wins(weir_client: weir.Client) -> None:
+    first = weir_client.append("orders", {"state": "placed", "n": 7}, request_id="order-7")
+    assert weir_client.append("orders", {"n": 7, "state": "placed"}, request_id="order-7") == first
+    with pytest.raises(weir.Error, match=first) as refused:
+        weir_client.append("orders", {"state": "paid", "n": 7}, request_id="order-7")
+    assert (refused.value.reason, refused.value.metadata["first_id"]) == ("REQUEST_ID_REUSED", first)
+    assert weir_client.append("orders", {"state": "paid"}, request_id="order-7", first_wins=True) == first
+    with pytest.raises(weir.Error, match=first):
+        weir_client.append_all("orders", [{"n": 1}, {"n": 2}], request_id="order-7", first_wins=True)
+
+
+def test_a_reader_that_resumes_behind_a_trim_fails_unless_it_allows_gaps(weir_client: weir.Client) -> None:
+    ids = weir_client.append_all("log", [{"n": n} for n in range(3)])
+    weir_client.call(lambda node: node.streams.TrimStream, streams_pb2.TrimStreamRequest(stream="log", trim={"newest": 1}))
+    for entries in (weir_client.read("log", after=ids[0]), weir_client.follow("log", after=ids[0])):
+        with pytest.raises(weir.Trimmed):
+            list(entries)
+    for entries in (weir_client.read("log"), weir_client.read("log", after=ids[0], raise_if_trimmed=False)):
+        assert [it.id for it in entries] == ids[2:]
+    assert not list(weir_client.read("log", after=ids[2]))
+    weir_client.delete("log")
+    with pytest.raises(weir.PositionLost):
+        list(weir_client.read("log", after=ids[2]))
+    assert not list(weir_client.read("log", after=ids[2], raise_if_lost=False))

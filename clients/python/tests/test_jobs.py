@@ -10,6 +10,7 @@ import pytest
 import weir
 from weir import _waits
 from weir.testing import Server, work_until_empty
+from weir.v1 import streams_pb2
 
 
 @dataclass
@@ -25,7 +26,9 @@ def test_a_result_is_kept_as_json_or_is_dropped_with_a_warning(weir_client: weir
     assert not caplog.records
     work_until_empty(group, lambda job: returned[job.json("n")])
     states = [group.wait(it) for it in ids]
-    assert [it.result for it in states] == [None, {"text": "Köln"}, {"number": 7}, None, None]
+    assert [it.result for it in states[:3]] == [None, {"text": "Köln"}, {"number": 7}]
+    with pytest.raises(weir.ResultDropped, match="8 KiB"):
+        _ = states[3].result
     assert [it.result_dropped for it in states] == [False, False, False, True, True]
     assert "9002 bytes" in caplog.messages[0]
     assert "it has a set" in caplog.messages[1]
@@ -126,3 +129,20 @@ def test_ten_thousand_waits_share_their_calls(weir_server: Server, weir_client: 
     monkeypatch.setattr(_waits, "read_jobs", counted)
     assert [it.result for it in asyncio.run(main())] == ids
     assert sizes[:10] == [1000] * 10
+
+
+def test_a_redrive_that_leaves_letters_fails_and_add_missing_serves_only_its_group(weir_client: weir.Client) -> None:
+    group = weir_client.group("jobs", "g").declare()
+    other = weir_client.group("jobs", "other").declare()
+    weir_client.append("jobs", {"n": 1})
+
+    def reject(_: weir.Job) -> None:
+        raise weir.Reject("bad")
+
+    work_until_empty(group, reject)
+    work_until_empty(other, lambda _: None)
+    weir_client.call(lambda node: node.streams.TrimStream, streams_pb2.TrimStreamRequest(stream="jobs", trim={"newest": 0}))
+    with pytest.raises(weir.LettersKept, match="add_missing"):
+        group.redrive()
+    assert group.redrive(add_missing=True).redriven == 1
+    assert [it.depth().waiting for it in (group, other)] == [1, 0]

@@ -25,8 +25,10 @@ class StreamAppend:
     last_id: str = ANY_ID
 
 
-def append_multi(appends: Iterable[StreamAppend], request_id: str | None, producer: str, tracing: Tracing) -> Calls[list[list[str]]]:
-    names = own_id(request_id, producer) or own_id(secrets.token_hex(16), _SHARED_PRODUCER)
+def append_multi(
+    appends: Iterable[StreamAppend], request_id: str | None, producer: str, first_wins: bool, tracing: Tracing
+) -> Calls[list[list[str]]]:
+    names = own_id(request_id, producer, first_wins) or own_id(secrets.token_hex(16), _SHARED_PRODUCER, first_wins=True)
     request = streams_pb2.AppendMultiRequest(appends=map(_message_of, appends), **names)
     try:
         with tracing.sending(",".join(it.stream for it in request.appends), request):
@@ -37,7 +39,7 @@ def append_multi(appends: Iterable[StreamAppend], request_id: str | None, produc
             message = f"nothing was appended: {error.metadata['stream']} has the last id {error.metadata['last_id']}"
             raise Conflict(message, error.code, error.reason, error.metadata) from None
         if isinstance(error, UnknownOutcome):
-            error.metadata.update(names)
+            error.metadata.update(producer=request.producer, request_id=request.request_id)
         raise
     ids = map(id_of, response.ids)
     return [list(islice(ids, len(it.entries))) for it in request.appends]

@@ -276,4 +276,5 @@ def _as_single(request: Request) -> Request:
         last_id=request.last_id if request.HasField("last_id") else None,
         producer=request.producer,
         request_id=request.request_id,
+        first_wins=request.first_wins,
     )

@@ -25,6 +25,7 @@ from ._nodes import log
 from ._settings import Metadata
 from ._silence import HEARTBEAT_MS, Silence
 from .v1.streams_pb2 import RangeRequest, RangeResponse, TailRequest, TailResponse
+from .v1.types_pb2 import EntryId
 
 EntryType = TypeVar("EntryType", bound=Entry, default=Entry)
 Response = RangeResponse | TailResponse
@@ -40,11 +41,11 @@ class _Selection(TypedDict, total=False):
     where: str
     having: FieldFilter
     raise_if_trimmed: bool
+    raise_if_lost: bool
 
 
 class FollowOptions(_Selection, total=False):
     until: FieldFilter
-    raise_if_lost: bool
     on_caught_up: Callable[[], object] | None
     on_progress: Callable[[str], object] | None
 
@@ -103,9 +104,15 @@ class Cursor(ABC):
             trimmed_id = id_of(response.trimmed_id)
             message = f"entries of {self.stream} up to {trimmed_id} were trimmed before they were read"
             if self.raise_if_trimmed:
-                raise Trimmed(message, grpc.StatusCode.OUT_OF_RANGE, "TRIMMED", {"trimmed_id": trimmed_id})
+                raise Trimmed(f"{message}; `raise_if_trimmed=False` reads on", grpc.StatusCode.OUT_OF_RANGE, "TRIMMED", {"trimmed_id": trimmed_id})
             log.warning("%s", message)
         return [entry_of(entry) for entry in response.entries]
+
+    def _loss(self, response: Response, after: EntryId) -> PositionLost:
+        last_id = id_of(response.position_lost.last_id)
+        cause = "was deleted or has expired" if last_id == "0-0" else f"now ends at {last_id}, as after a restore"
+        message = f"{self.stream} {cause}, but its follower is at {id_of(after)}"
+        return PositionLost(message, grpc.StatusCode.OUT_OF_RANGE, "POSITION_LOST", {"last_id": last_id})
 
 
 @dataclass(kw_only=True)
@@ -120,6 +127,8 @@ class _RangeCursor(Cursor):
     def take(self, response: RangeResponse) -> Page:
         request = self.request
         entries = self._entries_of(response, request.filter, bool(request.having or request.end_at_last))
+        if response.HasField("position_lost"):
+            raise self._loss(response, request.after)
         if self.limit is not None:
             self.limit -= len(entries)
             self.is_done = self.limit == 0
@@ -153,7 +162,11 @@ class _TailCursor(Cursor):
         request = self.request
         entries = self._entries_of(response, request.filter, bool(request.having or request.until or request.report_caught_up))
         if response.HasField("position_lost"):
-            self._report_loss(id_of(response.position_lost.last_id))
+            loss = self._loss(response, request.after)
+            # A reader that waits for an end would wait for ever.
+            if self.raise_if_lost or request.until:
+                raise loss
+            log.warning("%s", loss)
         callbacks: list[Callback] = []
         if self.on_progress and response.after != request.after:
             callbacks.append(partial(self.on_progress, id_of(response.after)))
@@ -163,14 +176,6 @@ class _TailCursor(Cursor):
         request.after.CopyFrom(response.after)
         self.is_done = response.ended
         return Page(entries, callbacks)
-
-    def _report_loss(self, last_id: str) -> None:
-        cause = "was deleted or has expired" if last_id == "0-0" else f"now ends at {last_id}, as after a restore"
-        message = f"{self.stream} {cause}, but its follower is at {id_of(self.request.after)}"
-        # A reader that waits for an end would wait for ever.
-        if self.raise_if_lost or self.request.until:
-            raise PositionLost(message, grpc.StatusCode.OUT_OF_RANGE, "POSITION_LOST", {"last_id": last_id})
-        log.warning("%s", message)
 
 
 def read_cursor(
@@ -185,7 +190,8 @@ def read_cursor(
     end_at_last: bool = False,
     where: str = "",
     having: FieldFilter = "",
-    raise_if_trimmed: bool = False,
+    raise_if_trimmed: bool | None = None,
+    raise_if_lost: bool | None = None,
 ) -> Cursor:
     request = RangeRequest(
         stream=stream.encode(),
@@ -196,9 +202,10 @@ def read_cursor(
         filter=_text("where", where),
         having=_field_text("having", having, stored_as),
         allow_empty_pages=True,
+        report_position_lost=_raises(raise_if_lost, after),
         message_bytes_max=MESSAGE_BYTES_MAX,
     )
-    return _RangeCursor(stream, raise_if_trimmed, is_done=limit == 0, request=request, limit=limit)
+    return _RangeCursor(stream, _raises(raise_if_trimmed, after), is_done=limit == 0, request=request, limit=limit)
 
 
 def follow_cursor(
@@ -210,8 +217,8 @@ def follow_cursor(
     where: str = "",
     having: FieldFilter = "",
     until: FieldFilter = "",
-    raise_if_trimmed: bool = False,
-    raise_if_lost: bool = False,
+    raise_if_trimmed: bool | None = None,
+    raise_if_lost: bool | None = None,
     on_caught_up: Callable[[], object] | None = None,
     on_progress: Callable[[str], object] | None = None,
 ) -> Cursor:
@@ -226,8 +233,19 @@ def follow_cursor(
         message_bytes_max=MESSAGE_BYTES_MAX,
     )
     return _TailCursor(
-        stream, raise_if_trimmed, request=request, raise_if_lost=raise_if_lost, on_caught_up=on_caught_up, on_progress=on_progress
+        stream,
+        _raises(raise_if_trimmed, after),
+        request=request,
+        raise_if_lost=_raises(raise_if_lost, after),
+        on_caught_up=on_caught_up,
+        on_progress=on_progress,
     )
+
+
+def _raises(option: bool | None, after: str | None) -> bool:
+    """Whether a gap is an error. By default it is for a reader that resumes after an id: that one must miss nothing."""
+    resumes = after is not None and id_of(id_message(after)) != "0-0"
+    return resumes if option is None else option
 
 
 def _field_text(option: str, wanted: FieldFilter, stored_as: StoredAs) -> str:

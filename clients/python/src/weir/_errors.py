@@ -18,7 +18,7 @@ _BROKEN = (grpc.StatusCode.CANCELLED, grpc.StatusCode.INTERNAL, grpc.StatusCode.
 
 
 class Error(Exception):
-    """A call has failed. Unless this is an `UnknownOutcome`, it has changed nothing."""
+    """A call has failed. Unless this is an `UnknownOutcome` or a `LettersKept`, it has changed nothing."""
 
     def __init__(
         self,
@@ -97,6 +97,27 @@ class JobFailed(Error):
 
     def __init__(self, message: str) -> None:
         super().__init__(message, grpc.StatusCode.FAILED_PRECONDITION, "JOB_FAILED")
+
+
+class ResultDropped(Error):
+    """A job is done, but its result was not kept."""
+
+    def __init__(self, job_id: str) -> None:
+        cause = "it was over 8 KiB or no JSON, as the worker's log says, or the cluster had no room for it"
+        super().__init__(f"job {job_id} is done, but its result was dropped: {cause}", grpc.StatusCode.FAILED_PRECONDITION, "RESULT_DROPPED")
+
+
+class LettersKept(Error):
+    """A redrive has left `kept` dead letters where they are. It has given the `redriven` others back to their group."""
+
+    def __init__(self, redriven: int, kept: int, add_missing: bool) -> None:
+        cause = "their entries no longer exist; `add_missing=True` appends those anew"
+        if add_missing:
+            cause = "the group has no room for them, or they have no fields; try again when it has fewer waiting jobs"
+        message = f"{redriven} dead letters were redriven, but {kept} stay, because {cause}"
+        super().__init__(message, grpc.StatusCode.FAILED_PRECONDITION, "LETTERS_KEPT")
+        self.redriven = redriven
+        self.kept = kept
 
 
 class InvalidPayload(ValueError):

@@ -18,8 +18,8 @@ class Group(GroupCalls[Transport, Worker, JobType]):
         """Creates the group and its stream, or sets these options and keeps all others. Every worker may call it at its start.
 
         It writes nothing if they match. A new group gets the dead-letter stream `{STREAM}:dead`, and with `from_end` skips
-        the entries that exist. `keep_finished` removes finished entries that long after their append, and is refused while
-        another group of the stream lacks `protect`.
+        the entries that exist. `keep_finished` removes finished entries that long after their append, but never lowers the
+        age that the stream has. Each option that the call changes is logged.
         """
         self._transport.run(self._declare(keep_finished, from_end, options))
         return self
@@ -49,16 +49,18 @@ class Group(GroupCalls[Transport, Worker, JobType]):
         return self._transport.waits.wait((self.stream, self.name), job_id, None if timeout is None else ms(timeout) / 1000)
 
     def cancel(self, job_id: str, *, reason: str = "") -> JobState:
-        """Ends a job unless it has ended, and returns the state in which it was. After `running`, the work may still happen.
+        """Ends a job that is not done, and returns the state in which it was. After `running`, the work may still happen.
 
-        If a node fails meanwhile, the call is repeated, and may find that it has already cancelled the job.
+        A dead job's dead letter is deleted. If a node fails meanwhile, the call is repeated. It may then find that it has already
+        cancelled the job, or raise `UnknownOutcome` if the group keeps no outcomes.
         """
         return self._transport.run(self._cancel(job_id, reason))
 
     def redrive(self, *, add_missing: bool = False) -> Redriven:
         """Gives all its dead letters back to the group.
 
-        `add_missing` appends entries anew that no longer exist. All groups of the stream then get them.
+        Raises `LettersKept` if some stay, because their entries no longer exist. `add_missing` appends those anew, and the
+        stream's other groups skip them.
         """
         return self._transport.run(self._redrive(add_missing))
 

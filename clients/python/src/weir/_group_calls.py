@@ -8,7 +8,7 @@ from typing import Any, Generic, NamedTuple
 from typing_extensions import TypeVar
 
 from ._entry import Seconds, job_id_message, ms
-from ._errors import Error
+from ._errors import Error, LettersKept
 from ._job import Job
 from ._job_state import JobState, state_of
 from ._nodes import Call, Calls, log
@@ -37,7 +37,7 @@ class Depth(NamedTuple):
 class Redriven(NamedTuple):
     redriven: int
     kept: int
-    """Dead letters that stay, because their entries no longer exist."""
+    """Always 0: a redrive that leaves dead letters raises `LettersKept`."""
 
 
 class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
@@ -141,7 +141,8 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
 
     def _cancel(self, job_id: str, reason: str) -> Calls[JobState]:
         request = groups_pb2.CancelJobRequest(stream=self.stream, group=self.name, id=job_id_message(job_id), reason=str(reason))
-        return state_of((yield Call(lambda node: node.groups.CancelJob, request, repeatable=True)))
+        # A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
+        return state_of((yield Call(lambda node: node.groups.CancelJob, request, repeatable=True, is_conclusive=_is_known)))
 
     def _redrive(self, add_missing: bool) -> Calls[Redriven]:
         request = groups_pb2.RedriveRequest(stream=self.stream, group=self.name, all=True, add_missing=add_missing)
@@ -150,5 +151,12 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
             step = yield Call(lambda node: node.groups.Redrive, request, repeatable=False)
             total = Redriven(total.redriven + step.redriven, total.kept + step.kept)
             if not step.next_page_token:
-                return total
+                break
             request.page_token = step.next_page_token
+        if total.kept:
+            raise LettersKept(total.redriven, total.kept, add_missing)
+        return total
+
+
+def _is_known(job: groups_pb2.Job) -> bool:
+    return job.state != groups_pb2.JOB_STATE_UNKNOWN

@@ -10,7 +10,7 @@ from typing import Any, Literal, cast
 from uuid import UUID
 
 from ._entry import id_of
-from ._errors import JobFailed, NoOutcome
+from ._errors import JobFailed, NoOutcome, ResultDropped
 from ._nodes import log
 from .v1 import groups_pb2
 
@@ -33,6 +33,8 @@ class JobState:
     deliveries: int = 0
     due_in: float = 0
     """The seconds until a retry."""
+    snoozed: bool = False
+    """The job is retrying because its worker has put it off, and not because it has failed."""
     reason: str = ""
     """Why the job is retrying, parked, dead or cancelled."""
     ended_at: datetime | None = None
@@ -46,13 +48,16 @@ class JobState:
 
     @property
     def result(self) -> Any:  # noqa: ANN401
-        """What the handler has returned; None if that was dropped. A Redis client's result that is no JSON comes as text.
+        """What the handler has returned. A Redis client's result that is no JSON comes as text.
 
-        Raises `JobFailed` for a dead or cancelled job, and `NoOutcome` for any other that is not done.
+        Raises `JobFailed` for a dead or cancelled job, and `NoOutcome` for any other that is not done. Raises `ResultDropped`
+        if the result was not kept.
         """
         if self.name != "done":
             message = f"job {self.id} is {self.name}{self.reason and ': '}{self.reason}"
             raise JobFailed(message) if self.has_ended else NoOutcome(message)
+        if self.result_dropped:
+            raise ResultDropped(self.id)
         if self.raw_result is None:
             return None
         with suppress(ValueError, RecursionError):
@@ -69,6 +74,7 @@ def state_of(job: groups_pb2.Job) -> JobState:
         consumer=job.consumer,
         deliveries=job.deliveries,
         due_in=job.due_in_ms / 1000,
+        snoozed=job.snoozed,
         reason=job.reason,
         ended_at=datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=job.ended_ms) if job.HasField("ended_ms") else None,
         raw_result=job.result if job.HasField("result") else None,

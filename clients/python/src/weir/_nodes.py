@@ -31,6 +31,7 @@ _RECONNECT_AFTER = 1.0
 # The request of the health check.
 _PROBE = b""
 
+_INCONCLUSIVE = "the reply to an attempt was lost, and the repeated call can't tell whether that attempt has taken effect"
 _NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)"
 
 _T = TypeVar("_T")
@@ -46,6 +47,8 @@ class Call(NamedTuple):
     repeatable: bool
     may_share: bool = False
     """Whether it is a small read that first tries to share a call with others."""
+    is_conclusive: Callable[[Any], bool] = lambda _: True
+    """Whether a response tells what has happened, even if an earlier attempt has taken effect."""
 
 
 class Send(NamedTuple):
@@ -188,7 +191,7 @@ class Nodes:
 
     def attempts(self, call: Call, deadline: float) -> Steps[Any]:
         """Sends a request until a node answers it, or it must not be sent again."""
-        method, request, repeatable, _ = call
+        method, request, repeatable, _, is_conclusive = call
         limit = FIRST_ATTEMPT
         may_have_happened = False
         for pause in pauses():
@@ -196,6 +199,8 @@ class Nodes:
             node = self.node_for(_stream_in(request))
             response = yield from self.once(node, method(node), request, min(limit, deadline - began), None if repeatable else deadline)
             if not isinstance(response, Failure):
+                if may_have_happened and not is_conclusive(response):
+                    raise UnknownOutcome(_INCONCLUSIVE, grpc.StatusCode.UNAVAILABLE)
                 return response
             may_have_happened |= response.may_have_happened
             may_repeat = response.error.is_temporary and (repeatable or not may_have_happened)

@@ -56,7 +56,7 @@ def policy_of(options: Options) -> groups_pb2.Policy:
         backlog_max=options.get("max_backlog"),
     )
     job_options = groups_pb2.JobOptions(priority_by=options.get("priority_by"), keep_outcomes_ms=ms(options.get("keep_outcomes", 0)))
-    return groups_pb2.Policy(
+    policy = groups_pb2.Policy(
         ack_wait_ms=ms(options.get("ack_wait", 30)),
         backoff_ms=map(ms, options.get("backoff", ())),
         deliveries_max=options.get("max_deliver"),
@@ -67,8 +67,12 @@ def policy_of(options: Options) -> groups_pb2.Policy:
         quotas=quotas if quotas.ByteSize() else None,
         job_options=job_options if job_options.ByteSize() else None,
     )
+    if not options.get("protect", True):
+        policy.no_protect = True
+    return policy
 
 
 def patch_of(options: Options) -> groups_pb2.PolicyPatch:
+    policy = policy_of(options)
     fields = [field for name in options for field in _FIELDS.get(name, [name])]
-    return groups_pb2.PolicyPatch(options=fields, policy=policy_of(options))
+    return groups_pb2.PolicyPatch(options=[*fields, "no_protect"] if policy.no_protect else fields, policy=policy)

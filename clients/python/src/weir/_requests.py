@@ -14,21 +14,29 @@ ANY_ID = "*"
 class AppendOptions(TypedDict, total=False):
     request_id: str | None
     producer: str
+    first_wins: bool
     last_id: str
 
 
-def append_request(stream: str, fields: Fields, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID) -> Request:
+def append_request(
+    stream: str, fields: Fields, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID, first_wins: bool = False
+) -> Request:
     # The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
     if last_id != ANY_ID:
-        return append_all_request(stream, [fields], request_id, producer, last_id)
-    return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **own_id(request_id, producer))
+        return append_all_request(stream, [fields], request_id, producer, last_id, first_wins)
+    return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **own_id(request_id, producer, first_wins))
 
 
 def append_all_request(
-    stream: str, entries: Iterable[Fields], request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID
+    stream: str,
+    entries: Iterable[Fields],
+    request_id: str | None = None,
+    producer: str = "app",
+    last_id: str = ANY_ID,
+    first_wins: bool = False,
 ) -> streams_pb2.AppendAllRequest:
     return streams_pb2.AppendAllRequest(
-        stream=stream, entries=new_entries(entries), last_id=condition_of(last_id), **own_id(request_id, producer)
+        stream=stream, entries=new_entries(entries), last_id=condition_of(last_id), **own_id(request_id, producer, first_wins)
     )
 
 
@@ -40,10 +48,10 @@ def condition_of(last_id: str) -> types_pb2.EntryId | None:
     return None if last_id == ANY_ID else id_message(last_id)
 
 
-def own_id(request_id: str | None, producer: str) -> dict[str, Any]:
+def own_id(request_id: str | None, producer: str, first_wins: bool) -> dict[str, Any]:
     """The producer and the request id by which a node knows a repeated append, if the caller has chosen them."""
     if request_id is None:
         return {}
     if not isinstance(request_id, str | bytes):
         raise TypeError(f"request_id must be text, not {type(request_id).__name__}: write str({request_id!r})")
-    return {"producer": producer, "request_id": request_id}
+    return {"producer": producer, "request_id": request_id, "first_wins": first_wins}

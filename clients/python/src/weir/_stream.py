@@ -32,7 +32,7 @@ class Stream(TypedStream[_T]):
         self._client = client
 
     def append(self, data: _T, **options: Unpack[AppendOptions]) -> str:
-        """Appends an entry once, and returns its id. `request_id`, `producer` and `last_id` are those of `Client.append`."""
+        """Appends an entry once, and returns its id. Its options are those of `Client.append`."""
         return self._client.append(self.name, self._codec.encode(data), **options)
 
     def append_all(self, entries: Iterable[_T], **options: Unpack[AppendOptions]) -> list[str]:

@@ -68,7 +68,8 @@ class Client:
         """Appends an entry once, at whichever node serves, and returns its id when a majority has it on disk.
 
         With a `request_id` of your own, such as an order's number, a later call of the same `producer` adds nothing
-        either. The metadata of an `UnknownOutcome` has both, for another try.
+        either. It raises if its fields differ, unless it has `first_wins`. The metadata of an `UnknownOutcome` has the id and the
+        producer, for another try.
 
         With `last_id`, it raises `Conflict` unless that is the stream's last id. A new stream has "0".
         """
@@ -80,13 +81,13 @@ class Client:
         return await self._append(stream, request) if request.entries else []
 
     async def append_multi(
-        self, appends: Iterable[StreamAppend], *, request_id: str | None = None, producer: str = "app"
+        self, appends: Iterable[StreamAppend], *, request_id: str | None = None, producer: str = "app", first_wins: bool = False
     ) -> list[list[str]]:
         """Appends to up to 16 streams, all or none, and returns the ids for each. It waits for no earlier append.
 
         The streams must share a slot, as `{bank}:ada` and `{bank}:feed` do. A `Conflict` names its `stream`.
         """
-        return await self._transport.run(append_multi(appends, request_id, producer, self._tracing))
+        return await self._transport.run(append_multi(appends, request_id, producer, first_wins, self._tracing))
 
     async def _append(self, stream: str, request: Request) -> list[str]:
         with self._tracing.sending(stream, request):
@@ -109,7 +110,8 @@ class Client:
 
         With `end_at_last`, it leaves out what is appended meanwhile. `having` selects the entries with exactly the field
         `NAME=VALUE` or `{NAME: value}`, or with any field `NAME`. `where` searches all names and values for a text. If entries after the
-        reader's position were trimmed, it logs a warning, or with `raise_if_trimmed` raises `Trimmed`.
+        reader's position were trimmed, a read `after` an id other than 0 raises `Trimmed`, and any other logs a warning.
+        `raise_if_trimmed` overrides that.
         """
         return Entries(self._transport, read_cursor(stream, **options), lambda entry: entry)
 
@@ -125,7 +127,8 @@ class Client:
         """As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun.
 
         It ends after the first entry with the field that `until` names, written as for `having`. If the stream is deleted, expires or is
-        restored to an earlier state, it logs a warning, or with `raise_if_lost` or `until` raises `PositionLost`.
+        restored to an earlier state, it raises `PositionLost` or logs a warning, by the same rule. `raise_if_lost` overrides that, but
+        with `until` it always raises.
 
         `on_caught_up` is called once the loop has received all entries that existed at its start, and `on_progress` with each id up to
         which it has received all matches.
