@@ -74,7 +74,9 @@ impl ApplyContext<'_> {
         if reopened.is_empty() || !self.state.rules.has(Behaviour::ReopeningVoidsOutcome) {
             return Ok(());
         }
-        let Some(list) = self.find_group(key, name).and_then(|group| group.meta.outcomes) else {
+        // This must not create a timetable: no checkpoint would have an empty one, and replicas would differ.
+        let stream = self.state.find_stream(key).filter(|it| it.timetable.is_some());
+        let Some(list) = stream.and_then(|it| it.groups.get(name)?.meta.outcomes) else {
             return Ok(());
         };
         self.state.running.handled_items += reopened.len() as u64;

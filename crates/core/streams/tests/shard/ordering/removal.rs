@@ -33,7 +33,9 @@ impl Test {
         let protected = self.first_protected().unwrap_or(u64::MAX);
         assert!(gone.iter().all(|id| *id < protected), "{limit} has removed the job {protected}");
         if limit == "keeplen 1" {
-            let removable = self.model.entries.range(..protected).count() - gone.len();
+            // A cancelled job stays for as long as it keeps its key.
+            let kept = self.model.cancelled_runs.keys().copied().fold(protected, u64::min);
+            let removable = self.model.entries.range(..kept).count().saturating_sub(gone.len());
             assert!(
                 removable <= 3,
                 "{limit} has left more than a block before the job {protected}"
