@@ -80,7 +80,8 @@ pub(super) struct Model {
     outcomes: BTreeMap<u64, (&'static str, u64)>,
     /// For each dead letter, the id and the values of its job.
     pub(super) letters: BTreeMap<u64, (u64, [Value; 2])>,
-    /// The jobs that a seek has reopened while they had a dead letter.
+    has_made_letter: bool,
+    /// The jobs that a seek has reopened while the group kept outcomes, or after its first dead letter.
     reopened: BTreeSet<u64>,
     /// The position of a second group, which has no policy; `None` while it doesn't exist.
     pub(super) plain_position: Option<u64>,
@@ -181,6 +182,7 @@ impl Model {
         self.pending.remove(&id);
         self.end(id, "dead", now_ms);
         self.letters.insert(now_ms, (id, self.entries[&id]));
+        self.has_made_letter = true;
     }
 
     pub(super) fn redeliver(&mut self, id: u64) {
@@ -390,7 +392,9 @@ impl Model {
             let first = self.entries.keys().next().copied().unwrap_or(u64::MAX);
             let is_reopened = |id: &u64| *id > position && (first..=before).contains(id);
             self.outcomes.retain(|id, _| !is_reopened(id));
-            self.reopened.extend(self.letters.values().map(|(id, _)| *id).filter(is_reopened));
+            if self.has_made_letter || self.keep_outcomes_ms.is_some() {
+                self.reopened.extend(self.levels.keys().copied().filter(is_reopened));
+            }
         }
         self.cancelled_runs.retain(|id, _| *id <= position);
         self.blocked.retain(|id| *id <= position);
@@ -570,13 +574,17 @@ impl Model {
 
     /// Deletes the dead letters that go when a job in this state is cancelled. Returns whether there were any.
     fn delete_letters(&mut self, id: u64, state: &str) -> bool {
-        let before = self.letters.len();
-        if ["dead", "unknown"].contains(&state)
-            || self.reopened.contains(&id) && !["done", "cancelled"].contains(&state)
-        {
-            self.letters.retain(|_, (job, _)| *job != id);
-        }
-        self.letters.len() < before
+        let mut letters =
+            self.letters.iter().filter(|(_, (job, _))| *job == id).map(|(letter, _)| *letter);
+        let deleted = match state {
+            "done" | "cancelled" => Vec::new(),
+            _ if self.reopened.contains(&id) => letters.collect(),
+            "dead" => Vec::from_iter(letters.find(|letter| *letter >= self.outcomes[&id].1)),
+            "unknown" if id <= self.position => Vec::from_iter(letters.next()),
+            _ => Vec::new(),
+        };
+        self.letters.retain(|letter, _| !deleted.contains(letter));
+        !deleted.is_empty()
     }
 
     /// The number of blocked entries at each level, the highest first.
