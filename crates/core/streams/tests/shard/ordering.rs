@@ -218,6 +218,7 @@ impl Test {
             Reply::Streams(streams) => streams[0].1.iter().map(|entry| entry.id.ms).collect(),
             _ => Vec::new(),
         };
+        let yielded_before = self.model.yielded_count();
         assert_eq!(delivered, self.model.read(self.allowed(count), no_ack, &delivered));
         self.model.delivered_ms.extend(delivered.iter().map(|_| self.now_ms));
         for &id in &delivered {
@@ -226,7 +227,9 @@ impl Test {
             }
         }
         if delivered.is_empty() {
-            assert_eq!(self.ask(&would), Reply::Count(0), "a reader would spin")
+            // A retry yields only once, here to a new entry that turned out to be blocked. The next read gets it.
+            let has_yielded = self.model.yielded_count() > yielded_before;
+            assert!(has_yielded || self.ask(&would) == Reply::Count(0), "a reader would spin")
         } else {
             assert!(is_proposed, "the leader would have answered with nothing")
         }

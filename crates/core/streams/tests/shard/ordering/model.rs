@@ -279,6 +279,10 @@ impl Model {
         self.blocked.iter().copied().filter(|id| !self.must_wait(*id)).collect()
     }
 
+    pub(super) fn yielded_count(&self) -> usize {
+        self.pending.values().filter(|it| it.has_yielded).count()
+    }
+
     /// The retries that wait for the turns of their keys.
     pub(super) fn retries_in_line(&self) -> Vec<u64> {
         self.pending.iter().filter(|(_, it)| it.is_in_line).map(|(id, _)| *id).collect()
