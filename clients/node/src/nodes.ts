@@ -276,8 +276,8 @@ export function pauseMs(failures: number): number {
 }
 
 /**
- * Whether a call is sent again after an attempt that may have taken effect. A function means that it is, and says whether a response then
- * still tells what has happened.
+ * Whether a call is sent again after an attempt that may have taken effect. With a function, the call is sent again, and the function
+ * says whether the response to that repeat still tells what has happened.
  */
 type Repeatable<T> = boolean | ((response: T) => boolean);
 

@@ -28,7 +28,8 @@ pub struct Range {
     pub limit: Option<u64>,
     /// Read from the greatest id to the smallest.
     pub reverse: bool,
-    /// Go on if entries from `start` on were trimmed, or if the stream ends well before `start`. Otherwise the read fails then.
+    /// Whether the read may skip a gap. Without this, it fails if a trim has removed entries from `start` on, or if the
+    /// stream ends well before `start`.
     pub allows_gaps: bool,
 }
 

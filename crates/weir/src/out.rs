@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::command_error::CommandError;
 
-/// Why a result could first not be written.
+/// The first error in writing a result to stdout.
 static WRITE_ERROR: OnceLock<String> = OnceLock::new();
 
 /// Prints a line of the result to stdout.

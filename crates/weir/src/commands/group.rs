@@ -203,8 +203,8 @@ fn changed_job_options(before: JobOptions, changes: &cli::PolicyChanges) -> Opti
 async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error> {
     let mut requeued = group.requeue(&args.ids).await?;
     if requeued == 0 && !args.ids.is_empty() {
-        let message =
-            "none of these entries is pending; `weir group state` says what has become of them";
+        let message = "none of these entries is pending; `weir group state` says what has become of them. If a cancelled \
+             one has kept its key, that key is free now";
         return Err(Error::NotFound(weir_client::Detail {
             message: message.to_owned(),
             ..Default::default()
@@ -251,9 +251,11 @@ async fn redrive(group: ConsumerGroup, args: &cli::Redrive) -> Result<(), Error>
     Ok(())
 }
 
-/// The library's advice names its own parameter.
+/// The library's advice for kept letters names its own parameter.
 fn naming_flag(mut error: Error) -> Error {
-    if let Error::Refused(detail) = &mut error {
+    if let Error::Refused(detail) = &mut error
+        && detail.reason == "LETTERS_KEPT"
+    {
         detail.message = detail.message.replace("`add_missing`", "--add-missing");
     }
     error

@@ -133,7 +133,8 @@ impl<R: BufRead> Table<R> {
         if reads_as_prose && stands_apart {
             return Err(Flaw::MayBeTitle { next_line: first_row.line }.at(self.header.line));
         }
-        // Years above figures are names. A number above a word, as in `Account,12345`, is not, nor is a line of numbers.
+        // A header may have numbers as names, such as years above columns of figures. But the line is no header if it has
+        // only numbers, or a number above a word, as `Account,12345` may have.
         let is_above_word = |(name, value): (&Bytes, &[u8])| {
             is_number(name) && value.iter().any(u8::is_ascii_alphabetic) && !is_number(value)
         };

@@ -27,7 +27,7 @@ pub(super) enum Flaw {
     #[error("the row has {values} values for {columns} columns")]
     ShortRow { values: usize, columns: usize },
     #[error(
-        "column {column} has the value \"{}\" but no name: the header must name each column. If a title precedes it, name its line with --header-line",
+        "column {column} has the value \"{}\" but no name: the header must name each column. If a title precedes the header, give the header's line with --header-line",
         value.escape_ascii()
     )]
     UnnamedColumn { column: usize, value: Vec<u8> },

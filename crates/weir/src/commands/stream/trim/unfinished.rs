@@ -90,7 +90,8 @@ impl Cut<'_> {
         Ok(end.saturating_sub(first) as u64)
     }
 
-    /// Finds the first of the ascending `ids` for which `holds` accepts the number of removed entries from `start` on.
+    /// A binary search in the ascending `ids`. For an id, it counts the entries that the trim removes from `start(id)` on.
+    /// Returns the index of the first id whose count `holds` accepts.
     async fn first_where(
         self,
         ids: &[EntryId],
