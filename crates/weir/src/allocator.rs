@@ -7,8 +7,6 @@
 //! mimalloc also lets each thread keep an empty page for each size class that it has used, about 8 MiB in all. Only
 //! that thread can release them.
 
-#![expect(unsafe_code, reason = "the crate `mimalloc` has no wrapper for `mi_collect`")]
-
 use std::time::Duration;
 
 use port_common::metrics::resident_bytes;
@@ -30,13 +28,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// mimalloc releases an empty page after this many collections by its thread: `MI_RETIRE_CYCLES` in its source.
 const COLLECTIONS_UNTIL_RELEASE: u32 = 32;
 
-// SAFETY: this is the declaration in `mimalloc.h`, and any thread may call the function at any time.
-unsafe extern "C" {
-    /// Collects the calling thread's pages. With `force`, also returns the pages that any thread has released to the
-    /// kernel at once.
-    safe fn mi_collect(force: bool);
-}
-
 /// Releases the empty pages of the calling thread, so that other threads can use them.
 ///
 /// Sled's seven threads need this. They pad their writes with buffers of any size, but allocate too rarely for
@@ -45,7 +36,7 @@ pub(crate) fn release_empty_pages() {
     // One forced collection would release them too. But it also returns memory to the kernel that busy threads are
     // about to reuse.
     for _ in 0..COLLECTIONS_UNTIL_RELEASE {
-        mi_collect(false);
+        mimalloc::collect(false);
     }
 }
 
@@ -56,7 +47,8 @@ pub(crate) fn return_freed_memory_near(limit_bytes: u64) -> std::io::Result<()> 
         loop {
             let room_bytes = threshold(limit_bytes).saturating_sub(resident_bytes());
             if room_bytes == 0 {
-                mi_collect(true);
+                // With `force`, this also returns the pages that other threads have released.
+                mimalloc::collect(true);
             }
             std::thread::sleep(time_to_fill(room_bytes));
         }
@@ -105,7 +97,7 @@ mod tests {
             while_used
         };
         let while_used = std::thread::scope(|scope| scope.spawn(use_and_free).join().unwrap());
-        mi_collect(true);
+        mimalloc::collect(true);
         assert!(resident_bytes() < while_used - 64 * MIB);
     }
 
@@ -123,14 +115,14 @@ mod tests {
             // A thread that ends releases its pages anyway, so it stays until the memory is measured.
             all_threads.wait();
         };
-        mi_collect(true);
+        mimalloc::collect(true);
         let before = resident_bytes();
         let at_rest = std::thread::scope(|scope| {
             for _ in 0..THREADS {
                 scope.spawn(use_every_size_and_rest);
             }
             all_threads.wait();
-            mi_collect(true);
+            mimalloc::collect(true);
             let at_rest = resident_bytes();
             all_threads.wait();
             at_rest

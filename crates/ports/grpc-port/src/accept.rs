@@ -20,7 +20,7 @@ use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::limits::{FIRST_BYTE_TIMEOUT, READ_IN_A_ROW_BYTES_MAX, WAITING_CALLS_MAX};
+use super::limits::{FIRST_BYTE_TIMEOUT, WAITING_CALLS_MAX};
 
 /// The pause after a failed `accept`. Usually no file descriptor is left, and an immediate retry
 /// would fail again.
@@ -69,8 +69,6 @@ async fn next(listener: &TcpListener, places: &Arc<Semaphore>) -> Accepted {
 pub(super) struct Connection {
     stream: tls::Stream,
     linger: Linger,
-    /// The bytes that were read since the connection last had to wait for the socket.
-    read_in_a_row_bytes: usize,
     /// When the client must have sent its first byte; `None` once it has.
     first_byte_deadline: Option<Pin<Box<Sleep>>>,
     _place: OwnedSemaphorePermit,
@@ -87,13 +85,7 @@ impl Connection {
         let first_byte_deadline = Some(Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT)));
         let stream =
             tokio::time::timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream, Protocol::Grpc)).await??;
-        Ok(Self {
-            stream,
-            linger: Linger::default(),
-            read_in_a_row_bytes: 0,
-            first_byte_deadline,
-            _place: place,
-        })
+        Ok(Self { stream, linger: Linger::default(), first_byte_deadline, _place: place })
     }
 
     /// The state for the connection's calls. Call this once.
@@ -126,16 +118,9 @@ impl AsyncRead for Connection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let earlier_bytes = std::mem::take(&mut self.read_in_a_row_bytes);
-        if earlier_bytes >= READ_IN_A_ROW_BYTES_MAX {
-            context.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        let filled_bytes = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_ready() {
             self.first_byte_deadline = None;
-            self.read_in_a_row_bytes = earlier_bytes + buffer.filled().len() - filled_bytes;
         } else if let Some(deadline) = &mut self.first_byte_deadline {
             ready!(deadline.as_mut().poll(context));
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));

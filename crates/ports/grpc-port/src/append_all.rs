@@ -22,7 +22,7 @@ impl StreamsService {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         let producer = convert::numbered(producer, request.answered, format)?;
         let entries = entries(request.entries, self.entry_bytes_max)?;
-        let producer = convert::compared(producer, request.first_wins, &entries, format);
+        let producer = producer.map(|it| it.comparing(&entries, request.first_wins, format));
         let add =
             AddAll { key, last_id: request.last_id.map(convert::entry_id), producer, entries };
         Ok(v1::AppendAllResponse { ids: self.ids_of(Command::AddAll(add), deadline).await? })
@@ -38,12 +38,9 @@ impl StreamsService {
         for append in request.appends {
             let key = convert::key_with_bytes_twin(append.stream, append.stream_bytes)?;
             let entries = entries(append.entries, self.entry_bytes_max)?;
-            let producer = convert::compared(
-                producer.clone(),
-                request.first_wins,
-                &entries,
-                self.backend.shards.format(),
-            );
+            let producer = producer
+                .clone()
+                .map(|it| it.comparing(&entries, request.first_wins, self.backend.shards.format()));
             appends.push(AddAll {
                 key,
                 last_id: append.last_id.map(convert::entry_id),

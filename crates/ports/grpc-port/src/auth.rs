@@ -1,4 +1,4 @@
-//! Authenticates gRPC calls, and names the operation of each method.
+//! Authenticates gRPC calls, and checks their permissions.
 
 use std::sync::Arc;
 
@@ -14,82 +14,7 @@ use port_common::rights::Operation;
 use tonic::Status;
 
 use super::accept::ConnectionInfo;
-
-/// The methods that every user may call. A token allows only what its issuer may do, and each read of a `ReadMany` gets
-/// a permit of its own.
-pub(super) const WITHOUT_OPERATION: [&str; 4] =
-    ["Cluster/Diagnose", "Cluster/Status", "Reads/ReadMany", "Streams/IssueToken"];
-
-/// The operation of each other method of `weir.v1`.
-pub(super) const METHODS: &[(&str, Operation)] = &[
-    ("Streams/Append", Operation::Append),
-    ("Streams/AppendMany", Operation::Append),
-    ("Streams/AppendAll", Operation::AppendAll),
-    ("Streams/AppendMulti", Operation::AppendMulti),
-    ("Streams/Schedule", Operation::Schedule),
-    ("Streams/Unschedule", Operation::Unschedule),
-    ("Streams/ListScheduled", Operation::ListScheduled),
-    ("Streams/Range", Operation::Range),
-    ("Streams/Tail", Operation::Follow),
-    ("Streams/Describe", Operation::Describe),
-    ("Streams/CountEntries", Operation::Describe),
-    ("Streams/ListStreams", Operation::ListStreams),
-    ("Streams/SetRetention", Operation::SetRetention),
-    ("Streams/TrimStream", Operation::Trim),
-    ("Streams/DeleteEntries", Operation::DeleteEntries),
-    ("Streams/DeleteStream", Operation::DeleteStream),
-    ("Streams/ExpireStream", Operation::ExpireStream),
-    ("Streams/RevokeTokens", Operation::SetUser),
-    ("Streams/SetDefaults", Operation::SetDefaults),
-    ("Streams/DeleteDefaults", Operation::DeleteDefaults),
-    ("Streams/ListDefaults", Operation::ListDefaults),
-    ("Groups/Fetch", Operation::Deliver),
-    ("Groups/Consume", Operation::Deliver),
-    ("Groups/Settle", Operation::Acknowledge),
-    ("Groups/ListPending", Operation::ListPending),
-    ("Groups/GetJobs", Operation::GetJobs),
-    ("Groups/WaitForJob", Operation::GetJobs),
-    ("Groups/CancelJob", Operation::CancelJob),
-    ("Groups/Requeue", Operation::Requeue),
-    ("Groups/Redrive", Operation::Redrive),
-    ("Groups/CreateGroup", Operation::CreateGroup),
-    ("Groups/DeclareGroup", Operation::Deliver),
-    ("Groups/UpdateGroup", Operation::SetPolicy),
-    ("Groups/GetGroup", Operation::ListGroups),
-    ("Groups/ListGroups", Operation::ListGroups),
-    ("Groups/SeekGroup", Operation::SeekGroup),
-    ("Groups/PauseGroup", Operation::Pause),
-    ("Groups/ResumeGroup", Operation::Resume),
-    ("Groups/GetHolds", Operation::ListHolds),
-    ("Groups/DeleteGroup", Operation::DeleteGroup),
-    ("Cluster/ReplaceNode", Operation::ChangeNodes),
-    ("Cluster/DiagnosePeers", Operation::Monitor),
-    ("Cluster/LiftFence", Operation::ChangeNodes),
-    ("Cluster/CheckNode", Operation::ChangeNodes),
-    ("Cluster/AddNode", Operation::ChangeNodes),
-    ("Cluster/RemoveNode", Operation::ChangeNodes),
-    ("Cluster/DrainNode", Operation::ChangeNodes),
-    ("Cluster/SetReplicas", Operation::ChangeNodes),
-    ("Cluster/AddStandby", Operation::ChangeNodes),
-    ("Cluster/SwitchVoters", Operation::ChangeNodes),
-    ("Cluster/SetLeaderZone", Operation::ChangeNodes),
-    ("Cluster/SplitShard", Operation::ChangeNodes),
-    ("Cluster/CancelSplit", Operation::ChangeNodes),
-    ("Cluster/Scrub", Operation::ChangeNodes),
-    ("Cluster/WriteOff", Operation::ChangeNodes),
-    ("Cluster/LowerClock", Operation::ChangeNodes),
-    ("Cluster/ListKeysAhead", Operation::ChangeNodes),
-    ("Cluster/Backup", Operation::Backup),
-    ("Cluster/BackupCluster", Operation::ListUsers),
-    ("Cluster/BackupIncrement", Operation::Backup),
-    ("Cluster/ReportBackup", Operation::Backup),
-    ("Cluster/Restore", Operation::Restore),
-    ("Cluster/RecordRestore", Operation::Restore),
-    ("Cluster/FinishUpgrade", Operation::FinishUpgrade),
-    ("Cluster/SetUser", Operation::SetUser),
-    ("Cluster/ListUsers", Operation::ListUsers),
-    ("Cluster/DeleteUser", Operation::DeleteUser),
-];
+use super::methods::{Method, Needs};
 
 /// The layer in front of every service but health. It attaches the [`Caller`] and a [`Permit`] to the call.
 pub(super) async fn admit(
@@ -97,12 +22,11 @@ pub(super) async fn admit(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let path = request.uri().path();
-    if path.starts_with("/grpc.health.") {
-        return next.run(request).await;
-    }
-    let method = path.strip_prefix("/weir.v1.");
-    let operation = METHODS.iter().find(|(name, _)| Some(*name) == method).map(|(_, it)| *it);
+    let operation = match Method::of(&request).needs {
+        Needs::Nothing => return next.run(request).await,
+        Needs::Login => None,
+        Needs::Permission(operation) => Some(operation),
+    };
     let mut admitted = permit(&access, &request, operation);
     if admitted.is_err() && !access.is_current() {
         let limit = request.extensions().get::<Deadline>().map_or(CURRENT_WITHIN, |it| {
@@ -137,32 +61,4 @@ fn permit(
     let permit = operation
         .map_or(Ok(Permit::unrestricted()), |operation| Permit::new(caller.clone(), operation))?;
     Ok((caller, permit))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_method_but_four_needs_the_permission_for_a_command() {
-        let protos =
-            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../proto/weir/v1"))
-                .unwrap();
-        let text: String =
-            protos.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
-        let mut service = "";
-        let mut open = Vec::new();
-        for line in text.lines() {
-            match line.trim().split([' ', '(']).collect::<Vec<_>>()[..] {
-                ["service", name, ..] => service = name,
-                ["rpc", name, ..] => open.push(format!("{service}/{name}")),
-                _ => {}
-            }
-        }
-        open.retain(|method| {
-            !METHODS.iter().any(|(name, it)| name == method && !it.command().name.is_empty())
-        });
-        open.sort();
-        assert_eq!(open, WITHOUT_OPERATION);
-    }
 }

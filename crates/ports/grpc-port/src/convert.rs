@@ -35,7 +35,8 @@ pub(super) fn append(
     let producer = producer(request.producer, request.request_id, id)?;
     let producer = numbered(producer, request.answered, format)?;
     let producer = following(producer, request.follows, format)?;
-    let producer = compared(producer, request.first_wins, std::slice::from_ref(&fields), format);
+    let producer =
+        producer.map(|it| it.comparing(std::slice::from_ref(&fields), request.first_wins, format));
     let last_id = request.last_id.map(entry_id);
     Ok(Command::Add(Add {
         key,
@@ -96,19 +97,6 @@ pub(super) fn numbered(
     }
     let answered = answered.filter(|_| format.has(Feature::NumberedAppends));
     Ok(producer.map(|producer| Producer { answered, ..producer }))
-}
-
-/// Makes a repeat of the request fail if its entries differ. Numbered ids are a library's own, which it never gives to
-/// two requests.
-pub(super) fn compared(
-    producer: Option<Producer>,
-    first_wins: bool,
-    entries: &[Texts],
-    format: Format,
-) -> Option<Producer> {
-    producer.map(|it| {
-        if first_wins || it.answered.is_some() { it } else { it.comparing(entries, format) }
-    })
 }
 
 /// Copies a request's `follows` into its producer.

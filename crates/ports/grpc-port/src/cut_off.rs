@@ -17,7 +17,7 @@ use futures::{FutureExt, StreamExt};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::HeaderMap;
 use hyper::body::Frame;
-use port_common::failure::{CallFailure, Code};
+use port_common::failure::{CallFailure, Code, Effect};
 use port_common::shards::PortShards;
 use shard_api::health::Shedding;
 use tokio::sync::watch;
@@ -25,7 +25,7 @@ use tonic::Status;
 
 use super::accept::ConnectionInfo;
 use super::limits::MAJORITY_INTERVAL;
-use super::waiting;
+use super::methods::{Method, WhenCutOff};
 
 const REASON: &str = "CUT_OFF";
 const MESSAGE: &str =
@@ -75,9 +75,8 @@ pub(super) async fn send_away(
     request: Request,
     next: Next,
 ) -> Response {
-    let path = request.uri().path();
-    let is_status = matches!(path, "/weir.v1.Cluster/Status" | "/weir.v1.Cluster/Diagnose");
-    let is_waiting = waiting::METHODS.contains(&path);
+    let method = Method::of(&request);
+    let is_status = method.when_cut_off == WhenCutOff::Stays;
     let Some(connection) = request.extensions().get::<ConnectionInfo>().filter(|_| !is_status)
     else {
         return next.run(request).await;
@@ -90,7 +89,7 @@ pub(super) async fn send_away(
     if cut_off.is_for_other_node(response.headers()) {
         sent_away.cancel();
     }
-    if !is_waiting || response.headers().contains_key(Status::GRPC_STATUS) {
+    if !method.waits || response.headers().contains_key(Status::GRPC_STATUS) {
         return response;
     }
     let check = move |frame: Frame<_>| {
@@ -105,13 +104,14 @@ pub(super) async fn send_away(
 /// Runs a call. A `Tail`, `Fetch` or `Consume` call ends with an error when this node next loses contact with
 /// the majority.
 async fn end_at_loss(cut_off: &CutOff, request: Request, next: Next) -> Response {
-    let failure = match request.uri().path() {
-        "/weir.v1.Streams/Tail" => CallFailure::refused(Code::Unavailable, REASON, MESSAGE),
-        // A fetch or a settlement may be under way.
-        "/weir.v1.Groups/Fetch" | "/weir.v1.Groups/Consume" => {
-            CallFailure::unknown(REASON, MESSAGE)
+    let method = Method::of(&request);
+    let failure = match (method.when_cut_off, method.effect) {
+        (WhenCutOff::Stays | WhenCutOff::SendsAway, _) => return next.run(request).await,
+        (WhenCutOff::Ends, Effect::Read) => {
+            CallFailure::refused(Code::Unavailable, REASON, MESSAGE)
         }
-        _ => return next.run(request).await,
+        // A fetch or a settlement may be under way.
+        (WhenCutOff::Ends, Effect::Write) => CallFailure::unknown(REASON, MESSAGE),
     };
     let mut losses = cut_off.is_cut_off.subscribe();
     let mut lost = async move { drop(losses.changed().await) }.boxed();

@@ -24,6 +24,8 @@ use shard_api::{Management, ProposeError};
 use tonic::Status;
 use weir_proto::v1;
 
+use super::methods::{Method, Service};
+
 /// Middleware in front of every gRPC service. It checks a call's headers against the cluster's id and
 /// lineage, and adds the id and the fences against former clusters to the response's headers.
 pub(super) async fn admit(
@@ -37,7 +39,8 @@ pub(super) async fn admit(
         return next.run(request).await;
     }
     let cluster = cluster.to_string();
-    if let Err(failure) = check(&cluster, &lineage, request.uri().path(), request.headers()) {
+    if let Err(failure) = check(&cluster, &lineage, Method::of(&request).service, request.headers())
+    {
         return Status::from(failure).into_http();
     }
     let mut response = next.run(request).await;
@@ -58,7 +61,7 @@ pub(super) async fn admit(
 fn check(
     cluster: &str,
     lineage: &Lineage,
-    path: &str,
+    service: Service,
     headers: &HeaderMap,
 ) -> Result<(), CallFailure> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
@@ -70,9 +73,7 @@ fn check(
     if text(v1::CLUSTER).is_some() {
         return Ok(());
     }
-    let is_for_data = ["/weir.v1.Streams/", "/weir.v1.Groups/", "/weir.v1.Reads/"]
-        .iter()
-        .any(|it| path.starts_with(it));
+    let is_for_data = matches!(service, Service::Streams | Service::Groups | Service::Reads);
     if let Some(successor) = lineage.successor().filter(|_| is_for_data) {
         let message = ProposeError::Fenced(Arc::new(successor.clone())).to_string();
         let failure = CallFailure::refused(Code::Unavailable, FENCED, message);
@@ -98,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    const READ: &str = "/weir.v1.Streams/Range";
+    const READ: Service = Service::Streams;
 
     #[test]
     fn fuzz_grpc_fences() {
@@ -110,12 +111,12 @@ mod tests {
         });
     }
 
-    fn reason(lineage: &Lineage, path: &str, sent: &[(&'static str, &str)]) -> &'static str {
+    fn reason(lineage: &Lineage, service: Service, sent: &[(&'static str, &str)]) -> &'static str {
         let mut headers = HeaderMap::new();
         for (name, value) in sent {
             headers.insert(*name, value.parse().unwrap());
         }
-        check("a", lineage, path, &headers).err().map_or("", |failure| failure.reason())
+        check("a", lineage, service, &headers).err().map_or("", |failure| failure.reason())
     }
 
     #[test]
@@ -142,7 +143,7 @@ mod tests {
         assert_eq!(reason(&lineage, READ, &[]), FENCED);
         assert_eq!(reason(&lineage, READ, &[(v1::EXPECTED_CLUSTER, "a")]), FENCED);
         assert_eq!(reason(&lineage, READ, &[(v1::CLUSTER, "a")]), "");
-        assert_eq!(reason(&lineage, "/weir.v1.Cluster/Status", &[]), "");
+        assert_eq!(reason(&lineage, Service::Cluster, &[]), "");
 
         lineage.lift();
         assert_eq!(reason(&lineage, READ, &reported), "");

@@ -27,6 +27,7 @@ mod leaders;
 pub mod limits;
 mod list;
 mod memory;
+mod methods;
 mod newcomers;
 mod options;
 mod range;

@@ -43,22 +43,6 @@ pub const READ_RESULTS_BYTES: usize = 2 << 20;
 /// and the result.
 pub const APPEND_ROOM_BYTES: usize = 512;
 
-/// The most calls of a connection that its client has cancelled before this node accepted them. One
-/// more closes the connection.
-///
-/// A node that pauses finds all calls that were cancelled meanwhile: with deadlines of 100 ms, 128
-/// concurrent callers reach this limit in 0.8 s. h2's default of 20 would close their connection
-/// with every other call on it. With twice this limit, one of six floods of cancelled calls was not
-/// stopped within ten seconds.
-pub const CANCELLED_CALLS_MAX: usize = 1024;
-
-/// The most calls that this node resets because of protocol errors during a connection's life. One
-/// more closes the connection.
-///
-/// A client that still sends after its call was refused also counts. h2's default of 1,024 would
-/// therefore close a connection that is used for months.
-pub const PROTOCOL_ERRORS_MAX: usize = 16 << 10;
-
 /// The largest message that gRPC clients accept by default.
 pub const CLIENT_MESSAGE_BYTES: usize = 4 << 20;
 
@@ -100,16 +84,8 @@ pub const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The HTTP/2 flow-control window of a call: how many bytes may arrive before they are read.
 pub const WINDOW_BYTES: u32 = 1 << 20;
 
-/// The window of a whole connection. The calls of a proxy go on while a few of them are slowed down.
-pub const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
-
-/// The memory that h2 may spend on small frames that no call has taken yet. It counts up to 255 bytes for each, and
-/// closes the connection above this limit.
-pub const SMALL_FRAMES_BYTES_MAX: usize = 4 << 20;
-
-/// After this many bytes, a connection lets its calls take their frames. Even with an empty message in each
-/// frame, these stay below [`SMALL_FRAMES_BYTES_MAX`].
-pub const READ_IN_A_ROW_BYTES_MAX: usize = 128 << 10;
+/// The bytes of a response that may wait for the socket; h2's default.
+const SEND_BUFFER_BYTES: usize = 400 << 10;
 
 /// How long a connection may be idle before the node sends an HTTP/2 ping.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
@@ -128,18 +104,15 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn of_connection() -> http2::Limits {
-    let mut of_h2 = h2::server::Builder::new();
-    of_h2
-        .max_concurrent_streams(CALLS_MAX)
-        .max_pending_accept_reset_streams(CANCELLED_CALLS_MAX)
-        .max_local_error_reset_streams(Some(PROTOCOL_ERRORS_MAX))
-        .max_header_list_size(HEADER_BYTES_MAX)
-        .initial_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .data_frame_budget(SMALL_FRAMES_BYTES_MAX);
-    let keepalive = Keepalive { interval: KEEPALIVE_INTERVAL, timeout: KEEPALIVE_TIMEOUT };
-    // A follower's program may take any time for a page of entries.
-    http2::Limits { of_h2, keepalive: Some(keepalive), unread_time_max: None }
+    http2::Limits {
+        requests_max: CALLS_MAX,
+        header_bytes_max: HEADER_BYTES_MAX,
+        window_bytes: WINDOW_BYTES,
+        send_buffer_bytes: SEND_BUFFER_BYTES,
+        keepalive: Some(Keepalive { interval: KEEPALIVE_INTERVAL, timeout: KEEPALIVE_TIMEOUT }),
+        // A follower's program may take any time for a page of entries.
+        unread_time_max: None,
+    }
 }
 
 /// Backups that a node serves at once. Each reads the disk as fast as its client receives.

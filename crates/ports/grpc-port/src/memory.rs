@@ -16,9 +16,7 @@ use shard_api::client_memory::{Purpose, Reservation};
 use tonic::Status;
 
 use super::framing::{BodySlot, HEADER_BYTES};
-
-/// Backups have limits of their own, and may pause for long.
-const UNCOUNTED_SERVICE: &str = "/weir.v1.Cluster/";
+use super::methods::{Method, Service};
 
 /// The node's memory, and the largest request that tonic accepts.
 #[derive(Clone)]
@@ -32,7 +30,8 @@ pub(super) async fn count(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let is_counted = !request.uri().path().starts_with(UNCOUNTED_SERVICE);
+    // Backups have limits of their own, and may pause for long.
+    let is_counted = Method::of(&request).service != Service::Cluster;
     let Some(sending) = request.extensions().get::<Sending>().filter(|_| is_counted).cloned()
     else {
         return next.run(request).await;

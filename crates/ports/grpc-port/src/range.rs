@@ -249,7 +249,8 @@ impl Reading {
     }
 }
 
-/// The lowest id that a reader may have read last if it goes on at `start`.
+/// A reader that goes on at `start` computes it from the last id that it has read. This is the lowest id which that
+/// may have been.
 fn entry_before(start: EntryId) -> EntryId {
     match start.seq.checked_sub(1) {
         Some(seq) => EntryId::new(start.ms, seq),

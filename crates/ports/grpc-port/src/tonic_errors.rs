@@ -9,34 +9,7 @@ use port_common::failure::{CallFailure, Code, Effect};
 use tokio::time::timeout_at;
 use tonic::Status;
 
-use super::auth::{METHODS, WITHOUT_OPERATION};
-
-/// Methods that never change data.
-const READS: &[&str] = &[
-    "/weir.v1.Streams/Range",
-    "/weir.v1.Streams/Tail",
-    "/weir.v1.Streams/Describe",
-    "/weir.v1.Streams/CountEntries",
-    "/weir.v1.Streams/ListStreams",
-    "/weir.v1.Streams/ListScheduled",
-    "/weir.v1.Streams/ListDefaults",
-    "/weir.v1.Groups/GetGroup",
-    "/weir.v1.Groups/GetHolds",
-    "/weir.v1.Groups/ListGroups",
-    "/weir.v1.Groups/ListPending",
-    "/weir.v1.Reads/ReadMany",
-    "/weir.v1.Cluster/Status",
-    "/weir.v1.Cluster/Backup",
-    "/weir.v1.Cluster/BackupCluster",
-    "/weir.v1.Cluster/BackupIncrement",
-    "/weir.v1.Cluster/ReportBackup",
-    "/weir.v1.Cluster/ListUsers",
-];
-
-/// The methods that take a single request with entries. If such a request is too large, the error names the
-/// size limit for entries.
-const WITH_ENTRIES: &[&str] =
-    &["/weir.v1.Streams/Append", "/weir.v1.Streams/AppendAll", "/weir.v1.Streams/Schedule"];
+use super::methods::{METHODS, Method};
 
 const TOO_BIG: &str = "MESSAGE_TOO_BIG";
 
@@ -54,13 +27,14 @@ pub(super) async fn translate(
     next: Next,
 ) -> Response {
     let uri = request.uri().clone();
+    let method = Method::of(&request);
     let deadline = request.extensions().get::<Deadline>().copied();
     let response = next.run(request);
     let response = match deadline {
         None => response.await,
         Some(deadline) => match timeout_at(deadline.end, response).await {
             Ok(response) => response,
-            Err(_) => return Status::from(deadline_exceeded(uri.path())).into_http(),
+            Err(_) => return Status::from(unanswered(method.effect)).into_http(),
         },
     };
     // The headers have the status only if the call failed before its first response message.
@@ -70,7 +44,7 @@ pub(super) async fn translate(
             return Some(no_such_method(uri.path()));
         }
         let failure = translated(&status)?;
-        let has_large_entries = failure.reason() == TOO_BIG && WITH_ENTRIES.contains(&uri.path());
+        let has_large_entries = failure.reason() == TOO_BIG && method.has_entries;
         Some(if has_large_entries { entries_too_big(entry_bytes_max) } else { failure })
     });
     let Some(failure) = failure else { return response };
@@ -105,10 +79,6 @@ fn entries_too_big(entry_bytes_max: usize) -> CallFailure {
     CallFailure::invalid(TOO_BIG, message)
 }
 
-fn deadline_exceeded(path: &str) -> CallFailure {
-    unanswered(if READS.contains(&path) { Effect::Read } else { Effect::Write })
-}
-
 /// The failure of a request that the call's deadline has ended.
 pub(super) fn unanswered(effect: Effect) -> CallFailure {
     let message = "no reply before the call's deadline";
@@ -118,9 +88,8 @@ pub(super) fn unanswered(effect: Effect) -> CallFailure {
 /// The error for an unknown method. It names an alternative.
 fn no_such_method(path: &str) -> CallFailure {
     let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
-    let prefix = format!("{}/", service.trim_start_matches("weir.v1."));
-    let all = METHODS.iter().map(|(name, _)| *name).chain(WITHOUT_OPERATION);
-    let methods: Vec<&str> = all.filter_map(|name| name.strip_prefix(&prefix)).collect();
+    let of_service = METHODS.iter().filter(|it| it.service.name() == service);
+    let methods = Vec::from_iter(of_service.map(|it| it.name));
     let alternative = match (service, method) {
         (
             "weir.v1.Streams",

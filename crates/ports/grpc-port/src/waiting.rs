@@ -15,20 +15,11 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::accept::ConnectionInfo;
-
-/// The methods whose calls last as long as their client likes.
-pub(super) const METHODS: [&str; 6] = [
-    "/weir.v1.Streams/AppendMany",
-    "/weir.v1.Streams/Tail",
-    "/weir.v1.Groups/Fetch",
-    "/weir.v1.Groups/Consume",
-    "/weir.v1.Groups/WaitForJob",
-    "/grpc.health.v1.Health/Watch",
-];
+use super::methods::Method;
 
 /// Middleware that counts a waiting call until its response has ended or is dropped.
 pub(super) async fn admit(request: Request, next: Next) -> Response {
-    if !METHODS.contains(&request.uri().path()) {
+    if !Method::of(&request).waits {
         return next.run(request).await;
     }
     let Some(connection) = request.extensions().get::<ConnectionInfo>() else {
@@ -54,7 +45,7 @@ pub(super) async fn admit(request: Request, next: Next) -> Response {
 
 /// Middleware that counts each call, and times those that don't wait for their client or for entries.
 pub(super) async fn time(request: Request, next: Next) -> Response {
-    let began = (!METHODS.contains(&request.uri().path())).then(Instant::now);
+    let began = (!Method::of(&request).waits).then(Instant::now);
     let response = next.run(request).await;
     metrics::observe_request(Port::Grpc, began.map(|began| began.elapsed()));
     response

@@ -4,9 +4,11 @@
 //! It uses h2 without hyper, which offers neither a way to reset a response that its client doesn't read, nor one to
 //! slow down a client that sends many small frames.
 
+mod rationed;
 mod request;
 mod response;
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,18 +24,65 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::sending::Sending;
+use rationed::{Ration, Rationed};
 pub use request::RequestBody;
 
 /// How long a client may take for the preface of HTTP/2.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The limits of a port's connections.
+/// The most requests of a connection that its client has cancelled before this node accepted them. One
+/// more closes the connection.
+///
+/// A node that pauses finds all requests that were cancelled meanwhile: with deadlines of 100 ms, 128
+/// concurrent callers reach this limit in 0.8 s. h2's default of 20 would close their connection
+/// with every other request on it. With twice this limit, one of six floods of cancelled requests was not
+/// stopped within ten seconds.
+const CANCELLED_REQUESTS_MAX: usize = 1024;
+
+/// The most requests that this node resets because of protocol errors during a connection's life. One
+/// more closes the connection.
+///
+/// A client that still sends after its request was refused also counts. h2's default of 1,024 would
+/// therefore close a connection that is used for months.
+const PROTOCOL_ERRORS_MAX: usize = 16 << 10;
+
+/// The window of a connection is that of so many requests. The requests of a proxy go on while a few of them are slowed
+/// down.
+const WINDOWS_PER_CONNECTION: u32 = 16;
+
+/// The memory that h2 may spend on small frames that no request has taken yet. It counts up to 255 bytes for each, and
+/// closes the connection above this limit.
+const SMALL_FRAMES_BYTES_MAX: usize = 4 << 20;
+
+/// The limits in which the ports differ.
 pub struct Limits {
-    pub of_h2: Builder,
+    /// The most concurrent requests. Clients queue further ones.
+    pub requests_max: u32,
+    pub header_bytes_max: u32,
+    /// How many bytes of a request's body may arrive before they are read.
+    pub window_bytes: u32,
+    /// How many bytes of a response may wait for the socket.
+    pub send_buffer_bytes: usize,
     pub keepalive: Option<Keepalive>,
     /// How long a client may take nothing of a response before that is reset. Without a limit, it is reset only while
     /// the node's memory for clients is full.
     pub unread_time_max: Option<Duration>,
+}
+
+impl Limits {
+    fn of_h2(&self) -> Builder {
+        let mut builder = Builder::new();
+        builder
+            .max_concurrent_streams(self.requests_max)
+            .max_header_list_size(self.header_bytes_max)
+            .max_send_buffer_size(self.send_buffer_bytes)
+            .initial_window_size(self.window_bytes)
+            .initial_connection_window_size(WINDOWS_PER_CONNECTION * self.window_bytes)
+            .max_pending_accept_reset_streams(CANCELLED_REQUESTS_MAX)
+            .max_local_error_reset_streams(Some(PROTOCOL_ERRORS_MAX))
+            .data_frame_budget(SMALL_FRAMES_BYTES_MAX);
+        builder
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -60,7 +109,9 @@ where
     F: Future<Output = Response<B>> + Send + 'static,
     B: Body<Data = Bytes, Error: Send> + Unpin + Send + 'static,
 {
-    let Ok(connection) = timeout(HANDSHAKE_TIMEOUT, limits.of_h2.handshake(socket)).await else {
+    let ration = Ration::default();
+    let handshake = limits.of_h2().handshake(Rationed { socket, ration: &ration });
+    let Ok(connection) = timeout(HANDSHAKE_TIMEOUT, handshake).await else {
         return Ok(());
     };
     let mut connection = connection?;
@@ -73,7 +124,10 @@ where
         tokio::select! {
             biased;
             () = &mut go_away => connection.graceful_shutdown(),
-            accepted = connection.accept() => {
+            accepted = poll_fn(|context| {
+                let accepted = connection.poll_accept(context);
+                ration.renew_if_pending(context, accepted)
+            }) => {
                 let Some((request, responder)) = accepted.transpose()? else { return Ok(()) };
                 *heard_at.lock() = Instant::now();
                 let sending = sending.of_response();

@@ -44,5 +44,6 @@ pub(super) const HOLDER_RESPONSES_MAX: usize = 100;
 /// The concurrent requests of one HTTP/2 connection. Chromium uses no more.
 pub(super) const HTTP2_REQUESTS_MAX: u32 = 256;
 
-/// The bytes of request bodies that an HTTP/2 client may send before they are read.
-pub(super) const HTTP2_WINDOW_BYTES: u32 = 1 << 20;
+/// The bytes of a request's body that an HTTP/2 client may send before they are read. Less than over gRPC, since each
+/// browser has a connection of its own.
+pub(super) const HTTP2_WINDOW_BYTES: u32 = 256 << 10;

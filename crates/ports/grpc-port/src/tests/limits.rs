@@ -178,3 +178,14 @@ async fn followers_beyond_the_limit_of_a_connection_are_served_on_another() {
         while in_time(follower.message()).await.unwrap().unwrap().entries.is_empty() {}
     }
 }
+
+#[tokio::test]
+async fn the_trouble_of_one_call_ends_or_blocks_no_other() {
+    let server = TestServer::start().await;
+    let connect = async || tokio::net::TcpStream::connect(&server.address).await.unwrap();
+    let paths = http2_cases::Paths {
+        lasting: "/weir.v1.Streams/AppendMany",
+        quick: "/grpc.health.v1.Health/Check",
+    };
+    http2_cases::run_all(connect, paths).await;
+}

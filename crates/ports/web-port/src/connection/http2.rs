@@ -59,14 +59,14 @@ pub(crate) async fn serve(
         }),
         closing: CancellationToken::new(),
     });
-    let mut of_h2 = h2::server::Builder::new();
-    of_h2
-        .max_concurrent_streams(HTTP2_REQUESTS_MAX)
-        .max_header_list_size(BUFFER_BYTES_MAX as u32)
-        .max_send_buffer_size(BUFFER_BYTES_MAX)
-        .initial_window_size(HTTP2_WINDOW_BYTES)
-        .initial_connection_window_size(HTTP2_WINDOW_BYTES);
-    let limits = http2::Limits { of_h2, keepalive: None, unread_time_max: Some(STALL_TIMEOUT) };
+    let limits = http2::Limits {
+        requests_max: HTTP2_REQUESTS_MAX,
+        header_bytes_max: BUFFER_BYTES_MAX as u32,
+        window_bytes: HTTP2_WINDOW_BYTES,
+        send_buffer_bytes: BUFFER_BYTES_MAX,
+        keepalive: None,
+        unread_time_max: Some(STALL_TIMEOUT),
+    };
     let respond = |request| connection.clone().respond(request);
     tokio::select! {
         biased;
@@ -159,7 +159,7 @@ mod tests {
 
     use axum::Extension;
     use axum::http::HeaderMap;
-    use axum::routing::get;
+    use axum::routing::{get, post};
     use hyper::body::Incoming;
     use hyper::client::conn::http2::{SendRequest, handshake};
     use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -222,6 +222,23 @@ mod tests {
         let seen = responses.each_ref().map(|it| &it.headers()["seen"]);
         assert_eq!(seen, ["Regular at weir.test", "Regular at weir.test", "Spare at weir.test"]);
         assert_eq!(client.time_left().await, None);
+    }
+
+    #[tokio::test]
+    async fn the_trouble_of_one_request_ends_or_blocks_no_other() {
+        let lasting =
+            async || Body::from_stream(futures::stream::pending::<Result<String, Infallible>>());
+        let router = Router::new()
+            .route("/lasting", post(lasting))
+            .route("/quick", post(async |_: String| ()));
+        let connect = async || {
+            let peer = Peer { address: ([127, 0, 0, 1], 1).into(), admission: Admission::Regular };
+            let (client, stream) = tokio::io::duplex(4 << 20);
+            tokio::spawn(serve(stream, peer, router.clone(), Arc::new(Semaphore::new(1000))));
+            client
+        };
+        http2_cases::run_all(connect, http2_cases::Paths { lasting: "/lasting", quick: "/quick" })
+            .await;
     }
 
     #[tokio::test(start_paused = true)]
