@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::dispatch::Progress;
-use crate::dispatch::blocking_read::Unblock;
+use crate::dispatch::blocked::Unblock;
 use crate::limits;
 use crate::session::ClientState;
 use crate::shared::inbox::CloseReason;

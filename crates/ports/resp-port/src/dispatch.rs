@@ -20,7 +20,8 @@ use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::time::Instant;
 
-pub(crate) mod blocking_read;
+pub(crate) mod blocked;
+mod blocking_read;
 pub(crate) mod defaults;
 mod fan_out;
 mod group_read_probe;
@@ -33,7 +34,8 @@ pub(crate) mod slot_keys;
 pub(crate) mod watched;
 mod whole_read;
 
-use blocking_read::{BlockingRead, StreamRead, Unblock};
+use blocked::{StreamRead, Unblock};
+use blocking_read::BlockingRead;
 use fan_out::{FanOut, ShardAnswer, propose_read, split, split_in_order, split_streams};
 use group_read_probe::{GroupReadProbe, Proposal};
 use job_wait::JobWait;
@@ -59,7 +61,7 @@ pub(crate) enum PendingAnswer {
     Blocking(Box<BlockingRead>),
     Scan(Scan),
     Replicas(ReplicaWait),
-    JobEnd(JobWait),
+    JobEnd(Box<JobWait>),
     SlotKeys(SlotKeys),
     Watch(Pending, Vec<Bytes>, WatchedKeys),
     Settings(Pending),
@@ -237,7 +239,10 @@ impl PendingAnswer {
         read: StreamRead,
         deadline: Option<Instant>,
     ) -> Self {
-        Self::Blocking(Box::new(BlockingRead::start(shards, read, deadline)))
+        match BlockingRead::start(shards, read, deadline) {
+            Ok(read) => Self::Blocking(Box::new(read)),
+            Err(error) => Self::One(Pending::ready(Err(error))),
+        }
     }
 
     /// Answers a query about a job once the job has ended, or when `deadline` passes.
@@ -247,10 +252,10 @@ impl PendingAnswer {
         deadline: Option<Instant>,
     ) -> Self {
         let shards = Arc::clone(shards);
-        let read = move || {
-            shards.read_reserving(shard_of(&shards, query.keys()), query.clone(), ReplyKind::Whole)
+        let ask = move |query: Query| {
+            shards.read_reserving(shard_of(&shards, query.keys()), query, ReplyKind::Whole)
         };
-        Self::JobEnd(JobWait::start(read, deadline))
+        Self::JobEnd(Box::new(JobWait::start(query, ask, deadline)))
     }
 
     /// WAIT: answers how many followers have synced every write that the shards in `written` have
@@ -276,7 +281,6 @@ impl PendingAnswer {
         match self {
             Self::Replicas(wait) if !wait.is_blocked() => Progress::CountingReplicas,
             Self::Replicas(_) => Progress::Blocked,
-            Self::JobEnd(wait) if wait.is_blocked() => Progress::Blocked,
             _ if self.blocked_read().is_some() => Progress::Blocked,
             _ => Progress::Running,
         }
@@ -286,6 +290,7 @@ impl PendingAnswer {
     pub(crate) fn blocked_read(&self) -> Option<&StreamRead> {
         match self {
             Self::Blocking(blocking) if blocking.is_blocked() => Some(blocking.read()),
+            Self::JobEnd(wait) => wait.blocked_read(),
             _ => None,
         }
     }
@@ -295,7 +300,7 @@ impl PendingAnswer {
         match self {
             Self::Blocking(blocking) => blocking.unblock(how),
             Self::Replicas(wait) => wait.unblock(),
-            Self::JobEnd(wait) => wait.unblock(),
+            Self::JobEnd(wait) => wait.unblock(how),
             Self::One(_) | Self::Many(_) | Self::Whole(_) | Self::Probe(_) => {}
             Self::Sequential(_) | Self::Logged(_) | Self::InTurn(_) => {}
             Self::Scan(_) | Self::SlotKeys(_) | Self::Watch(..) | Self::Settings(_) => {}
@@ -305,6 +310,7 @@ impl PendingAnswer {
     /// Whether the request is a blocking read that [`Unblock::Error`] has ended.
     pub(crate) fn was_unblocked_with_error(&self) -> bool {
         matches!(self, Self::Blocking(blocking) if blocking.was_unblocked_with_error())
+            || matches!(self, Self::JobEnd(wait) if wait.was_unblocked_with_error())
     }
 
     /// Whether the request is a group read that may yet be proposed to a shard: it is still asking its shards which of

@@ -8,7 +8,7 @@ use dialect::protocol::arguments::{Args, integer, is_word};
 use dialect::protocol::error::{Echo, SyntaxError};
 
 use crate::commands::help::write_help;
-use crate::dispatch::blocking_read::Unblock;
+use crate::dispatch::blocked::Unblock;
 use crate::session::{HandlerContext, ReplyMode, Tracking};
 use crate::shared::inbox::CloseReason;
 use crate::shared::pause::PauseMode;

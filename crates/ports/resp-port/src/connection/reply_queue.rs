@@ -16,7 +16,7 @@ use super::order::{Order, OrderClass, Target};
 use super::pending_request::{PendingRequest, memory_of};
 use super::share::PendingWrites;
 use crate::dispatch::Progress;
-use crate::dispatch::blocking_read::{StreamRead, Unblock};
+use crate::dispatch::blocked::{StreamRead, Unblock};
 use crate::limits;
 use crate::shared::clients::Client;
 use crate::shared::port::PortState;

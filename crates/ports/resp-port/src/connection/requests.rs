@@ -30,7 +30,7 @@ use super::socket::Socket;
 use super::states::NextRequest;
 use super::{Connection, publishing, roles};
 use crate::dispatch::PendingAnswer;
-use crate::dispatch::blocking_read::StreamRead;
+use crate::dispatch::blocked::StreamRead;
 use crate::dispatch::defaults::DefaultsRequest;
 use crate::limits;
 use crate::session::transaction::ExecReply;

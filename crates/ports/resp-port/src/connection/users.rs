@@ -11,7 +11,7 @@ use streams::scripting::KeyScope;
 
 use super::Connection;
 use super::socket::Socket;
-use crate::dispatch::blocking_read::Unblock;
+use crate::dispatch::blocked::Unblock;
 use crate::session::transaction::written_error;
 use crate::shared::inbox::CloseReason;
 use crate::shared::subscriptions::ChannelKind;

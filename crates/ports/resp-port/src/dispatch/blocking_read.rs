@@ -16,6 +16,7 @@ use std::task::{Context, Poll, ready};
 use base::{EntryId, ShardId};
 use bytes::Bytes;
 use port_common::shards::{Barrier, PortShards};
+use shard_api::client_memory::{Purpose, Reservation};
 use shard_api::{Outcome, Pending, ProposeError, Subscription, Wait, Wake};
 use streams::command::{ReadGroup, ReadLimits};
 use streams::error::Refusal;
@@ -24,40 +25,13 @@ use streams::reply::Reply;
 use tokio::time::{Instant, Sleep};
 
 use super::PendingAnswer;
+use super::blocked::{StreamRead, Unblock};
 use super::fan_out::{FanOut, ShardAnswer, StreamParts, split, split_streams};
 use super::group_read_probe::GroupReadProbe;
 use super::sequential_read::Part;
 
-/// A read that may block.
-pub(crate) enum StreamRead {
-    /// XREAD.
-    Plain(Query),
-    /// XREADGROUP.
-    InGroup(ReadGroup),
-}
-
-impl StreamRead {
-    /// The key of every stream that is read.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        let (plain, in_group) = match self {
-            Self::Plain(query) => (Some(query.keys()), None),
-            Self::InGroup(read) => (None, Some(read.streams.iter().map(|(key, _)| key))),
-        };
-        plain.into_iter().flatten().chain(in_group.into_iter().flatten())
-    }
-}
-
-/// How a blocked request ends before its deadline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unblock {
-    /// The client gets the same reply as after a timeout.
-    Timeout,
-    /// With an error: `CLIENT UNBLOCK id ERROR`.
-    Error,
-    /// The request ends as after a timeout, because its user has lost the permission to read. The client
-    /// gets no entries, even if its standing read (which the leader repeats) has taken some.
-    Denied,
-}
+/// What a read keeps for each of its keys besides the name, here and in the shards.
+const KEY_BYTES: usize = 350;
 
 pub(crate) struct BlockingRead {
     shards: Arc<PortShards>,
@@ -70,6 +44,7 @@ pub(crate) struct BlockingRead {
     /// `None`: for ever.
     deadline: Option<Pin<Box<Sleep>>>,
     unblock: Option<Unblock>,
+    _memory: Reservation,
 }
 
 enum Stage {
@@ -90,13 +65,27 @@ impl BlockingRead {
         shards: &Arc<PortShards>,
         read: StreamRead,
         deadline: Option<Instant>,
-    ) -> Self {
+    ) -> Result<Self, ProposeError> {
+        let mut memory = shards.client_memory().charge(0);
+        let bytes = read.keys().map(|key| KEY_BYTES + key.len()).sum();
+        if !memory.try_grow_to(bytes, Purpose::Request) {
+            return Err(ProposeError::Overloaded("there is no memory to wait for so many keys"));
+        }
         let shards_count = shards.map().len();
         let stage = first_stage(shards, &read);
         let deadline = deadline.map(|at| Box::pin(tokio::time::sleep_until(at)));
         let shards = Arc::clone(shards);
         let watches = Vec::new();
-        Self { shards, read, stage, watches, shards_count, deadline, unblock: None }
+        Ok(Self {
+            shards,
+            read,
+            stage,
+            watches,
+            shards_count,
+            deadline,
+            unblock: None,
+            _memory: memory,
+        })
     }
 
     /// Ends the blocking read as soon as it waits for entries. A read of the shards that is under way

@@ -1,55 +1,67 @@
 //! XGROUP STATE with BLOCK: waits until a job has ended.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use port_common::group::jobs::until_end;
 use shard_api::{Outcome, Pending};
+use streams::query::Query;
 use tokio::time::{Instant, timeout_at};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
+
+use super::blocked::{StreamRead, Unblock};
 
 pub(crate) struct JobWait {
-    answer: Pending,
+    read: StreamRead,
+    /// The connection polls this itself, and so notices when the wait begins to block.
+    answer: BoxFuture<'static, Outcome>,
     /// Whether a read has found the job unfinished.
     is_blocked: Arc<AtomicBool>,
-    /// Dropping this ends the wait.
-    waiting: Option<DropGuard>,
+    unblocked: CancellationToken,
+    unblock: Option<Unblock>,
 }
 
 impl JobWait {
-    /// `read` asks for the job's state.
+    /// `ask` sends the query for the job's state.
     pub(super) fn start(
-        read: impl Fn() -> Pending + Send + 'static,
+        query: Query,
+        ask: impl Fn(Query) -> Pending + Send + 'static,
         deadline: Option<Instant>,
     ) -> Self {
-        let (reply, answer) = Pending::new();
+        let read = StreamRead::Plain(query.clone());
         let is_blocked = Arc::<AtomicBool>::default();
         let unblocked = CancellationToken::new();
-        let waiting = Some(unblocked.clone().drop_guard());
         let blocks = Arc::clone(&is_blocked);
+        let ended = unblocked.clone().cancelled_owned();
         let timeout = async move {
             blocks.store(true, Ordering::Relaxed);
             match deadline {
-                Some(deadline) => drop(timeout_at(deadline, unblocked.cancelled()).await),
-                None => unblocked.cancelled().await,
+                Some(deadline) => drop(timeout_at(deadline, ended).await),
+                None => ended.await,
             }
         };
-        tokio::spawn(async move { drop(reply.send(until_end(read, timeout).await)) });
-        Self { answer, is_blocked, waiting }
+        let answer = until_end(move || ask(query.clone()), timeout).boxed();
+        Self { read, answer, is_blocked, unblocked, unblock: None }
     }
 
-    pub(super) fn is_blocked(&self) -> bool {
-        self.is_blocked.load(Ordering::Relaxed)
+    pub(super) fn blocked_read(&self) -> Option<&StreamRead> {
+        self.is_blocked.load(Ordering::Relaxed).then_some(&self.read)
     }
 
     /// Ends the wait early. It answers with the state that it has read last.
-    pub(super) fn unblock(&mut self) {
-        self.waiting = None;
+    pub(super) fn unblock(&mut self, how: Unblock) {
+        self.unblock.get_or_insert(how);
+        self.unblocked.cancel();
+    }
+
+    pub(super) fn was_unblocked_with_error(&self) -> bool {
+        self.unblock == Some(Unblock::Error)
     }
 
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<Outcome> {
-        Pin::new(&mut self.answer).poll(context)
+        self.answer.poll_unpin(context)
     }
 }

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::inbox::{Inbox, PushMessage};
 use super::redact;
 use super::subscriptions::{Counts, Subscriptions};
-use crate::dispatch::blocking_read::{StreamRead, Unblock};
+use crate::dispatch::blocked::{StreamRead, Unblock};
 
 /// One client, as other connections see it.
 #[derive(Debug)]

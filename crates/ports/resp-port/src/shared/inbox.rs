@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use resp::Writer;
 use tokio::sync::Notify;
 
-use crate::dispatch::blocking_read::Unblock;
+use crate::dispatch::blocked::Unblock;
 use crate::limits;
 
 /// The inbox of one connection.

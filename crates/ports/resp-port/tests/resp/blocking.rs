@@ -195,6 +195,44 @@ async fn client_unblock_ends_a_read_with_null_or_with_an_error() {
 }
 
 #[tokio::test]
+async fn a_wait_for_a_job_counts_as_blocked_and_client_unblock_ends_it() {
+    let server = TestServer::open();
+    let mut other = with_group(&server).await;
+    other.call("XGROUP SETPOLICY s g KEEPOUTCOMES 60000").await;
+    other.call("XADD s 1 a b").await;
+    let state = other.call("XGROUP STATE s g 1").await;
+    for (how, reply) in
+        [("", &state[..]), (" ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK")]
+    {
+        let mut client = server.client().await;
+        let id = client.call("CLIENT ID").await.replace(':', "");
+        client.send(request("XGROUP STATE s g 1 BLOCK 0")).await;
+        let is_counted =
+            async { while !other.call("INFO clients").await.contains("blocked_clients:1") {} };
+        tokio::time::timeout(crate::client::TIMEOUT, is_counted)
+            .await
+            .expect("the wait must count");
+        assert_eq!(other.call(&format!("CLIENT UNBLOCK {id}{how}")).await, ":1");
+        assert_eq!(client.reply_text().await, reply);
+    }
+}
+
+#[tokio::test]
+async fn the_keys_of_blocked_reads_count_against_the_memory_for_clients() {
+    let server = TestServer::open_with(|options| options.memory_bytes = 32 << 20);
+    let keys = Vec::from_iter((0..12_000).map(|number| format!("{{s}}{number}"))).join(" ");
+    let read = format!("XREAD BLOCK 0 STREAMS {keys}{}", " $".repeat(12_000));
+    let mut first = blocked(&server, &read).await;
+    let mut other = server.client().await;
+    let refusal = "-BUSY there is no memory to wait for so many keys; retry later";
+    assert_eq!(other.call(&read).await, refusal);
+
+    other.call("XADD {s}1 1 f v").await;
+    assert!(first.reply_text().await.contains("1-0"));
+    blocked(&server, &read).await;
+}
+
+#[tokio::test]
 async fn a_disconnected_client_gets_no_entries() {
     let server = TestServer::open();
     let mut other = with_group(&server).await;
