@@ -5,7 +5,7 @@ use std::process::Command;
 
 /// The crates by layer, lowest first; those of one layer don't use each other.
 const LAYERS: &[&[&str]] = &[
-    &["base", "test-size"],
+    &["base", "test-size", "http2-cases"],
     &["script"],
     &["streams", "topology", "resp", "journal", "store", "tls", "fuzz"],
     &[
@@ -79,6 +79,7 @@ const FENCED: &[(&str, &[&str])] = &[
     (
         "tokio",
         &[
+            "http2-cases",
             "tls",
             "resp-load",
             "transport",

@@ -8,9 +8,11 @@ use store::{Error, PartsPage, Store, Unwanted};
 
 use crate::machine::{Broken, Parts};
 
-/// Whether a part may be archived: a sealed block, or a page of an index.
+/// Whether a part may be archived: a sealed block, a page of an index, or the long text of an outcome.
 pub fn is_archivable(key: &[u8]) -> bool {
-    streams::is_block_part(key) || streams::page_of_part(key).is_some()
+    streams::is_block_part(key)
+        || streams::page_of_part(key).is_some()
+        || streams::text_of_part(key).is_some()
 }
 
 /// A checkpoint with fewer pages is not worth a thread.

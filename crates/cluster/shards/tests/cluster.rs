@@ -289,10 +289,10 @@ async fn expired_keys_are_removed_without_being_read() {
         })
     };
     assert_eq!(node.write(shard, expire(3_600_000)).await, Ok(Reply::Count(1)));
-    let applied = |node: &ShardService| {
-        let status = node.outline();
-        status.shards.iter().find(|one| one.shard == shard).unwrap().applied_index
+    let status = |node: &ShardService| {
+        node.outline().shards.into_iter().find(|it| it.shard == shard).unwrap()
     };
+    let applied = |node: &ShardService| status(node).applied_index;
     // A distant expiry time causes no proposals, except perhaps by a new leader.
     cluster.agree().await;
     let before = applied(&node);
@@ -303,7 +303,7 @@ async fn expired_keys_are_removed_without_being_read() {
     cluster.agree().await;
     let set = applied(&node);
     let gone = async {
-        while applied(&node) == set {
+        while status(&node).expired_keys == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };

@@ -57,7 +57,7 @@ pub use data::groups::offer::Offer;
 pub use data::idempotence::id_of_fields;
 pub use data::part_key::{
     block_of_part, block_part_key, is_block_part, last_block_key, last_fetched_key, lost_with_part,
-    page_of_part, page_part_key, stream_prefix, timetable_part_key,
+    page_of_part, page_part_key, stream_prefix, text_of_part, timetable_part_key,
 };
 pub use data::steps::of as steps_of;
 pub use encoding::batch::{Batch, CommandRun};

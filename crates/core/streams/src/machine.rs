@@ -17,6 +17,7 @@ mod held_retention;
 mod long_commands;
 mod obstacles;
 mod outage;
+mod passing_memory;
 pub(crate) mod places;
 pub(crate) mod promotion;
 pub(crate) mod read_size;
@@ -31,6 +32,7 @@ mod step;
 mod step_sizes;
 mod transaction;
 pub(crate) mod upkeep;
+mod walks;
 
 #[cfg(test)]
 mod tests;

@@ -88,7 +88,7 @@ impl RequestName {
             former_name: self.former_name.clone(),
             ..Producer::new(self.name.clone(), id)
         };
-        if self.first_wins { producer } else { producer.comparing(entries, format) }
+        producer.comparing(entries, self.first_wins, format)
     }
 
     /// The producer of an atomic append. From format 18 on it has the request id of a single entry, so that a request

@@ -362,6 +362,17 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
                 .with("first_id", first_id.to_string())
                 .with("entries_count", entries_count.to_string())
         }
+        Refusal::DeletionTooWide => failed(
+            "DELETION_TOO_WIDE",
+            "the deleted entries are spread too widely over a long stream; delete at most 1,000 at a time",
+        ),
+        Refusal::TooMuchWork => {
+            failed("TOO_MUCH_WORK", "the request would hold up its shard for too long; split it")
+        }
+        Refusal::RedriveTooLarge => failed(
+            "REDRIVE_TOO_LARGE",
+            "a redrive that adds missing entries can take at most 32 MiB of dead letters; name fewer ids at a time",
+        ),
         Refusal::TooManyCancelled => failed(
             "TOO_MANY_CANCELLED",
             "the group remembers too many cancelled jobs; retry after its workers have read past them or settled them",

@@ -22,7 +22,7 @@ mod random;
 use std::path::Path;
 
 use bounds::Cost;
-pub use memory::{allocated_bytes, allocations, allocations_bytes};
+pub use memory::{allocated_bytes, allocations, allocations_bytes, peak_bytes_of};
 pub use random::Random;
 
 /// How many bytes of a failing input the report shows.

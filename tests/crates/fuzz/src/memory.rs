@@ -15,7 +15,7 @@ const ALLOCATED_BYTES_MAX: usize = 2 << 30;
 thread_local! {
     /// The bytes that the thread has allocated and not freed.
     static ALLOCATED: Cell<isize> = const { Cell::new(0) };
-    /// The highest value of `ALLOCATED` since the last call of [`measure`].
+    /// The highest value of `ALLOCATED` since the last call of [`peak_bytes_of`].
     static HIGHEST: Cell<isize> = const { Cell::new(0) };
     /// How often the thread has allocated memory, or grown an allocation.
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
@@ -35,13 +35,18 @@ pub(crate) struct Measured<T> {
 
 /// Calls a function for an input and measures the memory that it takes.
 pub(crate) fn measure<T>(input: u64, work: impl FnOnce() -> T) -> Measured<T> {
+    INPUT.set(Some(input));
+    let (value, bytes) = peak_bytes_of(work);
+    INPUT.set(None);
+    Measured { value, bytes }
+}
+
+/// The result of `work`, and the most bytes that it had allocated at one time on this thread.
+pub fn peak_bytes_of<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = ALLOCATED.get();
     HIGHEST.set(before);
-    INPUT.set(Some(input));
     let value = work();
-    INPUT.set(None);
-    let bytes = usize::try_from(HIGHEST.get() - before).unwrap_or(0);
-    Measured { value, bytes }
+    (value, usize::try_from(HIGHEST.get() - before).unwrap_or(0))
 }
 
 /// The bytes that this thread has allocated and not freed, for tests that bound memory.

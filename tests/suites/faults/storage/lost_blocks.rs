@@ -17,7 +17,7 @@ const SETTINGS: &str =
 
 /// A stopped node with most of the stream `history` in its archive, and the damaged file.
 fn damaged() -> (Cluster, PathBuf) {
-    let mut cluster = Cluster::start(&Options::one_node().with(SETTINGS)).unwrap();
+    let cluster = Cluster::start(&Options::one_node().with(SETTINGS)).unwrap();
     let entropy = SeededEntropy::new(1);
     let value = || (0..512).map(|_| format!("{:016x}", entropy.next_u64())).collect::<String>();
     let appends = (1..=ENTRIES).map(|number| format!("XADD history {number}-1 f {}", value()));
@@ -26,6 +26,11 @@ fn damaged() -> (Cluster, PathBuf) {
     // Several entries in each block, so that a trim can cut one.
     client.ask("CONFIG SET stream-node-max-bytes 40000");
     client.ask_all(appends).unwrap();
+    with_flipped_bit(cluster)
+}
+
+/// Waits until the first node has archived something, stops all nodes, and damages that node's largest file.
+fn with_flipped_bit(mut cluster: Cluster) -> (Cluster, PathBuf) {
     let archive = cluster.data_dir(0).join("archive");
     let has_history = || files(&archive).iter().map(|it| size(it)).sum::<u64>() > 500_000;
     wait::until_true("history in the archive", HANG_LIMIT, has_history).unwrap();
@@ -139,4 +144,63 @@ fn an_offline_backup_saves_all_that_is_intact_and_a_start_acts_on_what_verify_ha
     assert_eq!(said(&["verify", dir.to_str().unwrap()]).0, Some(2));
     cluster.start_all().unwrap();
     assert_eq!(wait_until_named(&cluster), lost);
+}
+
+/// A stopped cluster whose first node has damaged a file with the results of jobs, and those results.
+fn with_damaged_results(options: Options) -> (Cluster, Vec<String>) {
+    let cluster = Cluster::start(&options.with(SETTINGS)).unwrap();
+    let entropy = SeededEntropy::new(1);
+    let result = || (0..500).map(|_| format!("{:016x}", entropy.next_u64())).collect::<String>();
+    let results = Vec::from_iter((0..ENTRIES).map(|_| result()));
+    let mut client = cluster.client(0);
+    client.ask("XGROUP CREATE jobs g 0 MKSTREAM");
+    client.ask("XGROUP SETPOLICY jobs g KEEPOUTCOMES 3600000");
+    client.ask_all((1..=ENTRIES).map(|id| format!("XADD jobs {id} f v"))).unwrap();
+    client.ask("XREADGROUP GROUP g c STREAMS jobs >");
+    let completions =
+        (1..).zip(&results).map(|(id, it)| format!("XGROUP COMPLETE jobs g {id} {it}"));
+    client.ask_all(completions).unwrap();
+    (with_flipped_bit(cluster).0, results)
+}
+
+/// The jobs whose states don't have their results.
+fn without_results(cluster: &Cluster, results: &[String]) -> Vec<u64> {
+    let mut client = cluster.client(0);
+    let jobs = (1..).zip(results);
+    let lacking =
+        jobs.filter(|(id, it)| !client.text(&format!("XGROUP STATE jobs g {id}")).contains(*it));
+    lacking.map(|(id, _)| id).collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn archived_results_are_repaired_from_peers_and_are_in_backups() {
+    let (mut cluster, results) = with_damaged_results(Options::one_shard());
+    cluster.start_all().unwrap();
+    let is_whole = || said(&["archive", "scrub", "--node", &cluster.nodes[0].grpc()]).0 == Some(0);
+    wait::until_true("a whole archive", HANG_LIMIT, is_whole).unwrap();
+    let backup = cluster.dir().join("backup").display().to_string();
+    printed(&cluster, &["backup", &backup], "");
+    cluster.client(0).ask("DEL jobs");
+    printed(&cluster, &["restore", &backup, "--stream", "jobs"], "");
+    assert_eq!(without_results(&cluster, &results), [0; 0]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_lost_result_costs_only_the_requests_for_it_until_the_group_drops_its_outcomes() {
+    let (mut cluster, results) = with_damaged_results(Options::one_node());
+    cluster.start_all().unwrap();
+    let lost = without_results(&cluster, &results);
+    assert!((1..20).contains(&lost.len()), "{lost:?}");
+    let mut client = cluster.client(0);
+    for verb in ["STATE", "CANCEL"] {
+        let reply = client.text(&format!("XGROUP {verb} jobs g {}", lost[0]));
+        assert!(reply.starts_with("-DAMAGED"), "{verb}: {reply:.100}");
+    }
+    let has_problems =
+        || cluster.status().unwrap()["problems"].to_string().contains("KEEPOUTCOMES");
+    wait::until_true("the status to give advice", HANG_LIMIT, has_problems).unwrap();
+    client.ask("XGROUP SETPOLICY jobs g");
+    wait::until_true("a status without the problem", HANG_LIMIT, || !has_problems()).unwrap();
 }

@@ -120,6 +120,8 @@ kinds! {
     InvalidPriority = "invalid_priority",
     /// A consumer group has lately dropped outcomes or results of jobs for lack of room.
     OutcomesDropped = "outcomes_dropped",
+    /// A consumer group has lately not read the keys or priorities of its later jobs, because a node is short of memory.
+    LookAheadStopped = "look_ahead_stopped",
     /// A stream forgets request ids so soon that a retry may be stored twice.
     RequestIdsDropped = "request_ids_dropped",
     /// A client has lately sent a command or a script, or selected a database, that only Redis has.
@@ -134,7 +136,9 @@ impl ProblemKind {
             | Self::RequestsRefused
             | Self::EntriesLost
             | Self::BacklogFull => format.has(Feature::TroubleFigures),
-            Self::CancelledKeepsKey | Self::TenantSnoozed => format.has(Feature::RulesV18),
+            Self::CancelledKeepsKey | Self::TenantSnoozed | Self::LookAheadStopped => {
+                format.has(Feature::RulesV18)
+            }
             _ => true,
         }
     }

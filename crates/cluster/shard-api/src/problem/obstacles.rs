@@ -71,6 +71,13 @@ fn cause_of(obstacle: &Obstacle) -> Cause {
             Cause::from(format!("the entry {id} has an invalid priority, which counts as 3 in "))
                 + group
         }
+        ObstacleKind::LookAheadStopped => {
+            group
+                + format!(
+                    " has stopped looking ahead at the entry {id}, because a node is short of memory. It still \
+                     delivers, but later jobs wait whatever their keys and priorities"
+                )
+        }
         ObstacleKind::OutcomesDropped => {
             group
                 + format!(
@@ -118,6 +125,10 @@ fn remedy_for(kind: ObstacleKind) -> (ProblemKind, &'static str) {
             ProblemKind::InvalidPriority,
             "let the producers write a single digit from 1 to 5 into the field of PRIORITYBY; 5 goes first",
         ),
+        ObstacleKind::LookAheadStopped => (
+            ProblemKind::LookAheadStopped,
+            "let its workers drain it, or free memory; the group then goes on by itself",
+        ),
         ObstacleKind::OutcomesDropped => (
             ProblemKind::OutcomesDropped,
             "shorten the time with `weir group policy --keep-outcomes`, or free memory or disk space",
@@ -149,6 +160,7 @@ mod tests {
                 ObstacleKind::InvalidLevel,
                 ObstacleKind::OutcomesDropped,
                 ObstacleKind::CancelledKeepsKey,
+                ObstacleKind::LookAheadStopped,
                 ObstacleKind::SnoozesFillKey,
             ] {
                 let obstacle = Obstacle {

@@ -11,7 +11,7 @@ use base::{Disk, RealDisk, ShardId};
 use bytes::Bytes;
 use store::{Sled, Store};
 use streams::id::StreamNumber;
-use streams::{Exporter, block_of_part, page_of_part, stream_prefix};
+use streams::{Exporter, block_of_part, page_of_part, stream_prefix, text_of_part};
 
 use super::directory::open_archive;
 
@@ -52,7 +52,9 @@ pub fn verify_archive(
 fn describe(store: &dyn Store, shard: ShardId, parts: &RangeInclusive<Bytes>) -> String {
     let place = |key: &[u8]| {
         let block = block_of_part(key).map(|it| (it.stream, "block", it.block.0));
-        block.or_else(|| page_of_part(key).map(|(stream, page)| (stream, "index page", page.0)))
+        block
+            .or_else(|| page_of_part(key).map(|(stream, page)| (stream, "index page", page.0)))
+            .or_else(|| text_of_part(key).map(|(stream, number)| (stream, "job result", number)))
     };
     let Some(((stream, kind, first), (.., last))) = place(parts.start()).zip(place(parts.end()))
     else {

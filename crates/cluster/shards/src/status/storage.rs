@@ -17,7 +17,8 @@ const RANGES_NAMED_MAX: usize = 3;
 
 const REPAIR_OR_WRITE_OFF: &str = "start all nodes, and check its disk. If no replica has the entries, \
                                  put back a copy of the file, or remove them with `weir archive \
-                                 write-off`";
+                                 write-off`. Lost results of jobs go when they expire, or when \
+                                 their group's KEEPOUTCOMES is removed";
 
 pub(super) fn archive_status(storage: &Storage) -> ArchiveStatus {
     let status = storage.archive().status();

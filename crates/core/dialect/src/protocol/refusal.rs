@@ -85,6 +85,17 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
                 request_id_reused_text(*first_id, *entries_count)
             ));
         }
+        Refusal::DeletionTooWide => {
+            "ERR the deleted entries are spread too widely over a long stream; delete at most 1,000 in one command or \
+             transaction"
+        }
+        Refusal::TooMuchWork => {
+            "ERR the transaction or script would hold up its shard for too long: it repeats commands that walk through a \
+             large group, or changes too many outcomes or scheduled entries; split it"
+        }
+        Refusal::RedriveTooLarge => {
+            "ERR with ADDMISSING, one command can redrive at most 32 MiB of dead letters; name fewer ids at a time"
+        }
         Refusal::TooManyCancelled => {
             "ERR the group remembers too many cancelled jobs; retry after its workers have read past them or settled them"
         }

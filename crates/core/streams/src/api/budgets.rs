@@ -4,9 +4,9 @@
 use script::Cost;
 
 use super::limits::{
-    COPY_BYTES_MAX, LARGE_SCRIPT_BYTES, LARGE_TRANSACTION_BYTES, OVERSHOOT_BYTES_MAX,
-    READ_BYTES_MAX, READ_ENTRIES_MAX, SCRIPT_BUDGET, SCRIPT_REPLY_BYTES_MAX, SCRIPTS_BYTES_MAX,
-    TRANSACTION_REPLY_BYTES_MAX,
+    COPY_BYTES_MAX, DELETION_PAGES_MAX, LARGE_SCRIPT_BYTES, LARGE_TRANSACTION_BYTES,
+    LETTERS_BYTES_MAX, OVERSHOOT_BYTES_MAX, READ_BYTES_MAX, READ_ENTRIES_MAX, REPEATED_ITEMS_MAX,
+    SCRIPT_BUDGET, SCRIPT_REPLY_BYTES_MAX, SCRIPTS_BYTES_MAX, TRANSACTION_REPLY_BYTES_MAX,
 };
 use super::settings::ValueLimits;
 
@@ -19,6 +19,9 @@ pub struct Budgets {
     pub read_entries: u64,
     pub transaction_reply_bytes: u64,
     pub copy_bytes: u64,
+    pub letters_bytes: u64,
+    pub deletion_pages: usize,
+    pub repeated_items: u64,
     pub script: Cost,
     pub script_reply_bytes: usize,
     pub scripts_bytes: u64,
@@ -39,6 +42,9 @@ impl Default for Budgets {
             read_entries: READ_ENTRIES_MAX,
             transaction_reply_bytes: TRANSACTION_REPLY_BYTES_MAX,
             copy_bytes: COPY_BYTES_MAX,
+            letters_bytes: LETTERS_BYTES_MAX,
+            deletion_pages: DELETION_PAGES_MAX,
+            repeated_items: REPEATED_ITEMS_MAX,
             script: SCRIPT_BUDGET,
             script_reply_bytes: SCRIPT_REPLY_BYTES_MAX,
             scripts_bytes: SCRIPTS_BYTES_MAX,

@@ -85,6 +85,12 @@ pub enum Refusal {
     ScheduledDiffers,
     /// A group remembers as many cancelled jobs as it may.
     TooManyCancelled,
+    /// A redrive would append more than [`LETTERS_BYTES_MAX`](super::limits::LETTERS_BYTES_MAX) anew.
+    RedriveTooLarge,
+    /// A command would delete entries in more than [`DELETION_PAGES_MAX`](super::limits::DELETION_PAGES_MAX) pages of indexes.
+    DeletionTooWide,
+    /// A transaction or script would walk through large groups too often, or rewrite too many pages.
+    TooMuchWork,
     /// A policy patch would leave this option set without another option that it requires.
     PolicyIncomplete(PolicyOption),
     /// The leader knows no time at which a cron expression matches.
@@ -196,6 +202,9 @@ impl Refusal {
             | Self::ScheduledNameInvalid
             | Self::ScheduledTooFarAhead
             | Self::TooManyCancelled
+            | Self::RedriveTooLarge
+            | Self::DeletionTooWide
+            | Self::TooMuchWork
             | Self::String(String::TooLong | String::Full) => true,
             Self::IdNotAbove
             | Self::ClockAhead

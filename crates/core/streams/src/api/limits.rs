@@ -107,6 +107,25 @@ pub const SENDER_COST_BYTES_MIN: u64 = LOG_ENTRY_COST_BYTES_MAX / 16;
 /// The cost of an entry that a command delivers, settles, changes or removes.
 pub const HANDLED_ITEM_BYTES: u64 = 256;
 
+/// The items of work for rewriting a page of outcomes or scheduled entries, which mostly has to be fetched first.
+pub const REWRITTEN_PAGE_ITEMS: u64 = 32;
+
+/// The items of work for rewriting a page that was among the last [`RECENT_PARTS`] parts that its timetable has written.
+/// Such a page is still in memory.
+pub const REWRITTEN_RECENT_PAGE_ITEMS: u64 = 2;
+pub const RECENT_PARTS: u64 = 64;
+
+/// The most items that the steps of a transaction may walk through after another step has done so: a second or two.
+pub const REPEATED_ITEMS_MAX: u64 = 2_000_000;
+
+/// The most pages of indexes in which one command deletes entries by their ids: some 25 MB of memory until a checkpoint.
+/// A whole transaction counts as one command. No command with at most [`ITEMS_MAX`] ids exceeds it.
+pub const DELETION_PAGES_MAX: usize = ITEMS_MAX as usize;
+
+/// The most bytes of entries that one command copies into dead letters or out of them, beyond one entry. A whole
+/// transaction counts as one command. The copies stay in memory until a checkpoint has them.
+pub const LETTERS_BYTES_MAX: u64 = 32 << 20;
+
 /// A script gets a savepoint, so that it can be undone, if it has handled this many bytes since its
 /// last change: about 1,000 short values. With fewer values, the script would have to spend thousands
 /// of steps on each to exceed its budget.
@@ -202,7 +221,7 @@ pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 pub const ORDER_FIELD_BYTES_MAX: usize = 1024;
 
 /// The most blocked entries of a group; at this limit the group reads no further in its stream. Each
-/// blocked entry takes some 70 bytes of memory.
+/// blocked entry takes some 70 bytes of memory, or 250 if no other entry has its key.
 pub const ORDER_BLOCKED_MAX: u64 = 1 << 20;
 
 /// The most snoozed entries of a group that take no place under MAXPENDING. Without a bound, workers that
@@ -212,6 +231,14 @@ pub const SNOOZED_WITHOUT_PLACE_MAX: u64 = 10_000;
 /// The most entries that one read looks at in a group with ORDERBY, beside those that it delivers: a
 /// few milliseconds of work. The streams of one read share them.
 pub const ORDER_SCAN_MAX: u64 = 10_000;
+
+/// While memory is short, a group reads the keys of blocked entries only until it has so many entries to deliver. Those take
+/// about as much memory as the queue itself.
+pub const READY_IN_SHORTAGE: u64 = 100;
+
+/// Such a group must know the keys of all its pending entries before it delivers new ones. It reads these keys once at most
+/// so many are unknown.
+pub const PENDING_KEYS_IN_SHORTAGE: usize = 1000;
 
 /// The most entries that a read with a high COUNT looks at in a group with FAIRBY: up to 0.1 s of work.
 pub const FAIR_SCAN_MAX: u64 = 100_000;
@@ -235,6 +262,9 @@ pub const RESULT_BYTES_MAX: usize = 8 << 10;
 /// The longest result or reason that an outcome stores in its page. A longer one is stored as a separate part,
 /// which takes no memory.
 pub const OUTCOME_INLINE_BYTES_MAX: usize = 100;
+
+/// The most outcomes that a command adds to the pages in one step. Each takes some 300 bytes of memory meanwhile.
+pub const RECORDED_OUTCOMES_MAX: usize = 2000;
 
 /// The most expired outcomes that one command removes: a few milliseconds of work.
 pub const EXPIRED_OUTCOMES_MAX: usize = 2000;

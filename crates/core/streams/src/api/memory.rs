@@ -29,8 +29,8 @@ pub enum MemoryKind {
     Strings,
     Collections,
     Restores,
-    /// Memory that is freed automatically and has limits of its own: entries that wait for a checkpoint, and
-    /// replies that gateways may ask for again.
+    /// Memory that is freed automatically and has limits of its own: entries that wait for a checkpoint,
+    /// replies that gateways may ask for again, and the keys that a split has given to a new shard.
     Buffers,
 }
 

@@ -36,6 +36,13 @@ pub struct Due {
 }
 
 impl Policy {
+    /// Whether a group keeps the keys of its unfinished jobs when it changes between these two policies.
+    pub(crate) fn has_same_keys(&self, other: &Self) -> bool {
+        self.order_by == other.order_by
+            && self.fair_by == other.fair_by
+            && self.priority_by == other.priority_by
+    }
+
     /// The options that the policy sets, with their values, in the order of the table in `options.rs`.
     pub fn options(&self) -> impl Iterator<Item = (PolicyOption, Value)> {
         PolicyOption::ALL.iter().filter_map(|option| Some((*option, self.get(*option)?)))

@@ -16,6 +16,12 @@ pub(crate) const ITEM_BYTES: usize = 24;
 /// The bytes charged for a field name or value in addition to its text.
 pub(crate) const FIELD_BYTES: usize = 32;
 
+/// What the description of a consumer or of a job's state takes beyond an item.
+const RECORD_BYTES: usize = 48;
+
+/// What the description of a group, a stream or a job with its fate takes beyond an item.
+const LARGE_RECORD_BYTES: usize = 128;
+
 impl<E> Reply<E> {
     /// Calls `visit` for every entry in order, except those inside [`Reply::Resolved`].
     pub(crate) fn each_entry(&self, visit: &mut dyn FnMut(&E)) {
@@ -140,16 +146,78 @@ impl<E> Reply<E> {
             }
             Self::Keys(keys) | Self::Scanned { keys, .. } => named_items(keys.iter()),
             Self::Transaction(replies) => replies.iter().map(Self::listed_bytes).sum(),
-            Self::Resolved(reply) => reply.approximate_bytes(),
+            Self::Resolved(reply) => reply.text_bytes(),
             Self::Refused(refusal) => refusal_bytes(refusal),
         };
         ITEM_BYTES + listed
+    }
+
+    /// What the records of a description take beyond [`Reply::listed_bytes`], which charges each like a plain item.
+    pub(crate) fn records_bytes(&self) -> usize {
+        let pending_count = |group: &GroupFullInfo| {
+            group.pending.len() + group.consumers.iter().map(|it| it.pending.len()).sum::<usize>()
+        };
+        let of_group = |group: &GroupFullInfo| {
+            LARGE_RECORD_BYTES + RECORD_BYTES * (group.consumers.len() + pending_count(group))
+        };
+        match self {
+            Self::Pending(lines) => lines.len() * RECORD_BYTES,
+            Self::PendingPage(lines) => lines.len() * LARGE_RECORD_BYTES,
+            Self::Consumers(consumers) => consumers.len() * RECORD_BYTES,
+            Self::Jobs(jobs) => jobs.states.len() * RECORD_BYTES,
+            Self::Groups(groups) => groups.len() * LARGE_RECORD_BYTES,
+            Self::StreamPage(page) => page.items.len() * LARGE_RECORD_BYTES,
+            // Each also has a policy and counters.
+            Self::GroupPage(page) => page.items.len() * 3 * LARGE_RECORD_BYTES,
+            Self::StreamFull(info) => info.groups.iter().map(of_group).sum(),
+            Self::Transaction(replies) => replies.iter().map(Self::records_bytes).sum(),
+            Self::Resolved(reply) => reply.records_bytes(),
+            Self::Ok
+            | Self::Nil
+            | Self::NoKey
+            | Self::Count(_)
+            | Self::Signed(_)
+            | Self::Added(_)
+            | Self::Type(_)
+            | Self::Policy(_)
+            | Self::Redriven(_)
+            | Self::Entries(_)
+            | Self::Stream(_)
+            | Self::LongRange { .. }
+            | Self::Ids(_)
+            | Self::Watched(_)
+            | Self::Deleted(_)
+            | Self::Settled(_)
+            | Self::Fetched { .. }
+            | Self::KeysAhead(_)
+            | Self::Crons(_)
+            | Self::Reasons(_)
+            | Self::Holds(_)
+            | Self::Scheduled(_)
+            | Self::AutoClaimed { .. }
+            | Self::Streams(_)
+            | Self::Deliveries(_)
+            | Self::PendingSummary(_)
+            | Self::Script(_)
+            | Self::Publishing { .. }
+            | Self::Listing(_)
+            | Self::Text(_)
+            | Self::Strings(_)
+            | Self::Keys(_)
+            | Self::Scanned { .. }
+            | Self::Refused(_) => 0,
+        }
     }
 }
 
 impl Reply<Entry> {
     /// The approximate size of the reply, its entries included.
     pub fn approximate_bytes(&self) -> usize {
+        self.text_bytes() + self.records_bytes()
+    }
+
+    /// The size of the reply without [`Reply::records_bytes`]. The limits of scripts and kept replies go by this.
+    pub(crate) fn text_bytes(&self) -> usize {
         let mut bytes = self.listed_bytes();
         self.each_entry(&mut |entry| bytes += entry_bytes(entry));
         bytes
@@ -267,6 +335,9 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::FairBesideOrder
         | Refusal::PriorityBesideOrder
         | Refusal::TooManyCancelled
+        | Refusal::RedriveTooLarge
+        | Refusal::DeletionTooWide
+        | Refusal::TooMuchWork
         | Refusal::PolicyIncomplete(_)
         | Refusal::CronWithoutTime
         | Refusal::IdsAreNoTimes

@@ -19,6 +19,9 @@ pub struct Restriction {
     pub admits_surplus_ids: bool,
     /// Whether the outcomes of jobs may grow. If not, each new one replaces the oldest of its group.
     pub admits_outcomes: bool,
+    /// Whether groups may read the keys of all their unfinished jobs. If not, they read only those that they need for their
+    /// next deliveries.
+    pub admits_look_ahead: bool,
     /// The limits on the command's group reads, by stream. Reads of other streams are not limited.
     pub intakes: BTreeMap<Bytes, Intake>,
 }
@@ -44,6 +47,7 @@ impl Restriction {
             admits_consumers: true,
             admits_surplus_ids: true,
             admits_outcomes: true,
+            admits_look_ahead: true,
             intakes: BTreeMap::new(),
         }
     }

@@ -163,6 +163,22 @@ pub enum Behaviour {
     ReopeningVoidsOutcome,
     /// The state of a job says that it is snoozed, or that no worker is connected.
     DetailedStates,
+    /// The limit on a transaction's replies counts the result in the reply to a cancellation, and the full size of
+    /// descriptions.
+    MeasuredReplies,
+    /// Rewritten pages of outcomes and scheduled entries count as work, and against the limit of a transaction.
+    /// Outcomes are recorded in steps.
+    PagesCount,
+    /// A command copies a limited number of bytes into dead letters, or out of them.
+    BoundedLetters,
+    /// A command deletes entries in a limited number of pages of indexes.
+    BoundedDeletions,
+    /// The steps of a transaction or script walk through the same items a limited number of times.
+    BoundedWalks,
+    /// The leader's restriction can stop a group from reading the keys of its unfinished jobs.
+    LookAheadRestrictions,
+    /// Long results and reasons are parts of a kind that may be archived.
+    ArchivedTexts,
 }
 
 impl Behaviour {
@@ -227,7 +243,14 @@ impl Behaviour {
             | Self::RemovingScriptsSave
             | Self::CancelledMeansEnded
             | Self::ReopeningVoidsOutcome
-            | Self::DetailedStates => Rules::V18,
+            | Self::DetailedStates
+            | Self::MeasuredReplies
+            | Self::PagesCount
+            | Self::BoundedLetters
+            | Self::BoundedDeletions
+            | Self::BoundedWalks
+            | Self::LookAheadRestrictions
+            | Self::ArchivedTexts => Rules::V18,
         }
     }
 }

@@ -7,6 +7,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use super::schedule::{check_same, request};
+use crate::api::command::properties::Role;
 use crate::api::command::{Command, ScheduleCommand};
 use crate::api::error::{Refusal, Stop};
 use crate::api::schedule::{Naming, Schedule};
@@ -56,6 +57,8 @@ pub(crate) struct EarlierSteps<'a> {
     request_ids: BTreeSet<&'a Bytes>,
     /// The keys that they may have changed in any other way.
     changed: BTreeSet<&'a Bytes>,
+    /// Whether they may have made dead letters or redriven some. Both append to streams that no step names.
+    may_append_to_any_key: bool,
     may_change_any_key: bool,
 }
 
@@ -67,7 +70,9 @@ impl<'a> EarlierSteps<'a> {
                 self.request_ids
                     .extend(appends_of(command).filter_map(|it| Some(&it.request?.producer.id)));
             }
-            Command::Settlement(_) | Command::Delivery(_) | Command::Group(_) => {}
+            Command::Settlement(_) if command.role() == Role::Acknowledgement => {}
+            Command::Settlement(_) | Command::Delivery(_) => self.may_append_to_any_key = true,
+            Command::Group(_) => {}
             Command::Script(_) | Command::Shard(_) => self.may_change_any_key = true,
             _ => self.changed.extend(command.keys()),
         }
@@ -76,7 +81,7 @@ impl<'a> EarlierSteps<'a> {
     /// Whether these steps may decide if the condition of a later command holds.
     pub(crate) fn may_decide(&self, command: &Command) -> bool {
         let follows_append = |it: Append<'_>| {
-            it.last_id.is_some() && self.appended.contains(it.key)
+            it.last_id.is_some() && (self.may_append_to_any_key || self.appended.contains(it.key))
                 || it.request.is_some_and(|request| self.request_ids.contains(&request.producer.id))
         };
         command.has_condition()

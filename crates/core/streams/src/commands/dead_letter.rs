@@ -62,8 +62,19 @@ impl GivenUp {
 }
 
 impl ApplyContext<'_> {
-    /// Moves pending entries of a group to its dead-letter stream. An entry that can't be added
-    /// there stays pending. Returns the number of entries moved.
+    /// Whether the command has copied as much into dead letters, or out of them, as it may.
+    pub(super) fn has_copied_enough_letters(&self) -> bool {
+        self.state.running.letters_bytes >= self.state.budgets.letters_bytes
+    }
+
+    pub(super) fn count_copied_letter(&mut self, fields: &Texts) {
+        if self.state.rules.has(Behaviour::BoundedLetters) {
+            self.state.running.letters_bytes += fields.encoded_bytes() as u64;
+        }
+    }
+
+    /// Moves pending entries of a group to its dead-letter stream. An entry that can't be added there, or not by this
+    /// command, stays pending until the leader's upkeep moves it. Returns the number of entries moved.
     pub(super) fn give_up(
         &mut self,
         key: &Bytes,
@@ -78,7 +89,9 @@ impl ApplyContext<'_> {
             let Some(group) = stream.groups.get(name) else { break };
             let Some(pending) = group.pending.get(&entry.id) else { continue };
             let Some(dead) = group.dead_letter_key() else { break };
-            if self.state.at(self.now_ms).is_dead_letter_blocked(group) {
+            if self.state.at(self.now_ms).is_dead_letter_blocked(group)
+                || self.has_copied_enough_letters()
+            {
                 break;
             }
             let Some(own) = stream.fields(self.blocks, entry.id)? else { continue };
@@ -93,6 +106,7 @@ impl ApplyContext<'_> {
             };
             let fields = metadata.behind(&own, self.state.rules);
             let add = Add { key: dead.clone(), fields, ..Add::default() };
+            self.count_copied_letter(&add.fields);
             self.expire_key(&add.key);
             let added = if is_planted(Bug::GivenUpLost) { Ok(Reply::Nil) } else { self.add(&add) };
             let letter = match added {

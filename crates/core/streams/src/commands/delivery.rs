@@ -105,7 +105,13 @@ impl ApplyContext<'_> {
     }
 
     fn reject(&mut self, key: &Bytes, name: &Bytes, entry: GivenUp) -> Result<Settled, Stop> {
-        Ok(if self.give_up(key, name, &[entry])? > 0 { Settled::Done } else { Settled::Parked })
+        // The leader's upkeep will make the dead letters for which this command has no room.
+        let is_deferred = self.has_copied_enough_letters();
+        Ok(if is_deferred || self.give_up(key, name, &[entry])? > 0 {
+            Settled::Done
+        } else {
+            Settled::Parked
+        })
     }
 }
 

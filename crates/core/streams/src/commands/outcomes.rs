@@ -11,7 +11,9 @@ use crate::api::controls::ObstacleKind;
 use crate::api::delivery::cut_text;
 use crate::api::error::Fault;
 use crate::api::jobs::{End, JobResult};
-use crate::api::limits::{EXPIRED_OUTCOMES_MAX, OUTCOME_INLINE_BYTES_MAX, OUTCOMES_MAX};
+use crate::api::limits::{
+    EXPIRED_OUTCOMES_MAX, OUTCOME_INLINE_BYTES_MAX, OUTCOMES_MAX, RECORDED_OUTCOMES_MAX,
+};
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
 use crate::data::groups::ending::Effects;
@@ -74,7 +76,6 @@ impl ApplyContext<'_> {
         if reopened.is_empty() || !self.state.rules.has(Behaviour::ReopeningVoidsOutcome) {
             return Ok(());
         }
-        // This must not create a timetable: no checkpoint would have an empty one, and replicas would differ.
         let stream = self.state.find_stream(key).filter(|it| it.timetable.is_some());
         let Some(list) = stream.and_then(|it| it.groups.get(name)?.meta.outcomes) else {
             return Ok(());
@@ -106,15 +107,22 @@ impl ApplyContext<'_> {
         let now_ms = self.now_ms;
         let may_grow = self.state.running.restriction.as_ref().is_none_or(|it| it.admits_outcomes);
         let mut has_dropped = !may_grow && ends.shorten();
+        let rules = self.state.rules;
+        let count = ends.by_job.len();
+        let step_count =
+            if rules.has(Behaviour::PagesCount) { RECORDED_OUTCOMES_MAX } else { count };
         self.change_timetable(key, |timetable, blocks| {
             // Even without room, the list keeps the outcomes of this command.
-            let kept_count = || timetable.outcomes.count_in(list).max(ends.by_job.len() as u64);
-            let count_max = if may_grow { OUTCOMES_MAX } else { kept_count().min(OUTCOMES_MAX) };
-            let ended = Ended { list, keep_ms, now_ms, ends: &ends.by_job, count_max };
-            has_dropped |= timetable.outcomes.add(&mut timetable.parts, blocks, &ended)?;
+            let kept_count = timetable.outcomes.count_in(list).max(count as u64);
+            let count_max = if may_grow { OUTCOMES_MAX } else { kept_count.min(OUTCOMES_MAX) };
+            let mut left = ends.by_job.into_iter();
+            while let ends @ [_, ..] = &Vec::from_iter(left.by_ref().take(step_count))[..] {
+                let ended = Ended { list, keep_ms, now_ms, rules, ends, count_max };
+                has_dropped |= timetable.outcomes.add(&mut timetable.parts, blocks, &ended)?;
+            }
             Ok(())
         })?;
-        self.state.running.handled_items += ends.by_job.len() as u64;
+        self.state.running.handled_items += count as u64;
         if has_dropped
             && let Some(group) = self.state.find_stream_mut(key).and_then(|it| it.group_mut(name))
         {

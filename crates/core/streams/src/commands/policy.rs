@@ -4,7 +4,7 @@ use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use crate::api::command::GroupStart;
-use crate::api::controls::Pause;
+use crate::api::controls::{ObstacleKind, Pause};
 use crate::api::error::Refusal;
 use crate::api::event::Event;
 use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_MAX};
@@ -93,6 +93,7 @@ impl ApplyContext<'_> {
     pub(super) fn group_due(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
         let Self { now_ms, blocks, .. } = *self;
         let rules = self.state.rules;
+        let may_look_ahead = self.state.running.may_look_ahead();
         let Some(stream) = self.state.stream_mut(key)? else { return Ok(Reply::Count(0)) };
         let Some(mut group) = stream.take_group(name) else { return Ok(Reply::Count(0)) };
         let mut done = group.give_back(rules, now_ms, UPKEEP_ENTRIES_MAX);
@@ -122,8 +123,13 @@ impl ApplyContext<'_> {
                 given_up.push(GivenUp::by_count(*id, pending.deliveries()));
             }
         }
-        let keys_max = UPKEEP_ENTRIES_MAX as u64;
-        done += group.read_unknown_keys(stream, blocks, &mut budget, keys_max)? as usize;
+        if may_look_ahead {
+            done +=
+                group.read_unknown_keys(stream, blocks, &mut budget, UPKEEP_ENTRIES_MAX as u64)?
+                    as usize;
+        } else if let Some(id) = group.first_unknown_key() {
+            group.warn(ObstacleKind::LookAheadStopped, id, now_ms);
+        }
         stream.put_group(name, group);
         if resumes {
             self.state.touch_resumed(key);

@@ -96,6 +96,7 @@ impl ApplyContext<'_> {
         let rules = self.state.rules;
         let restriction = self.state.running.restriction.as_ref();
         let intake = restriction.map_or(Intake::UNLIMITED, |it| it.intake_of(key));
+        let may_look_ahead = self.state.running.may_look_ahead();
         let Some(stream) = self.state.stream_mut(key)? else { return Ok(Portion::default()) };
         let Some(mut group) = stream.take_group(&read.group) else { return Ok(Portion::default()) };
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
@@ -105,6 +106,7 @@ impl ApplyContext<'_> {
             is_round: false,
             free_places: 0,
             intake,
+            may_look_ahead,
             stream,
             group: &mut group,
             blocks,
@@ -180,6 +182,8 @@ struct ReadingConsumer<'a> {
     free_places: u64,
     /// How many more entries the read may make pending or blocked, under the leader's memory restriction.
     intake: Intake,
+    /// Whether that restriction lets the group read the keys of all its unfinished jobs.
+    may_look_ahead: bool,
     rules: Rules,
     now_ms: u64,
     /// The pending entries found by this read that have had their last allowed delivery. The caller moves them

@@ -16,10 +16,11 @@ use crate::api::rules::Behaviour;
 use crate::data::by_key::order::{Key, Stage};
 use crate::data::groups::cancelled::Exclusion;
 use crate::data::groups::group::Group;
-use crate::data::reading::budget::ReadBudget;
+use crate::data::reading::budget::{BlockBudget, ReadBudget};
 use crate::data::reading::range::RangeRead;
 use crate::shard::dirty;
 
+use super::claim::admits_entry;
 use super::context::{ApplyContext, Outcome};
 use super::letter_metadata::DeadLetterMetadata;
 
@@ -52,6 +53,9 @@ impl ApplyContext<'_> {
     /// Redrives dead letters of the stream `key`. An entry that its stream no longer has is added
     /// anew if `add_missing` says so; it stays a dead letter otherwise.
     pub(super) fn redrive(&mut self, key: &Bytes, ids: &[EntryId], add_missing: bool) -> Outcome {
+        if add_missing {
+            self.check_letters_size(key, ids)?;
+        }
         self.check_policies(key, ids, None)?;
         let mut missing = Missing::new(add_missing);
         let mut done = Vec::with_capacity(ids.len());
@@ -85,8 +89,27 @@ impl ApplyContext<'_> {
                 Err(fault) => return Err(fault),
             }
             redriven.rest = id.next().filter(|next| *next <= end).map(|next| (next, end));
+            if self.has_copied_enough_letters() {
+                break;
+            }
         }
         Ok(Reply::Redriven(redriven))
+    }
+
+    /// Refuses a redrive that might append more than one command may. Its reply has no way to name the rest.
+    fn check_letters_size(&self, key: &Bytes, ids: &[EntryId]) -> Result<(), Stop> {
+        let is_bounded = self.state.rules.has(Behaviour::BoundedLetters);
+        let Some(dead) = self.state.find_stream(key).filter(|_| is_bounded) else { return Ok(()) };
+        let left_bytes =
+            self.state.budgets.letters_bytes.saturating_sub(self.state.running.letters_bytes);
+        let mut budget = BlockBudget::of_bytes(left_bytes);
+        // In the order of the blocks, so that each is charged once.
+        for id in BTreeSet::from_iter(ids) {
+            if !admits_entry(dead, self.blocks, *id, &mut budget)? {
+                return Err(Refusal::RedriveTooLarge.into());
+            }
+        }
+        Ok(())
     }
 
     /// Refuses the redrive if the group of a dead letter has no policy: only a policy delivers an
@@ -158,7 +181,8 @@ impl ApplyContext<'_> {
         let follows_appended = queue.as_ref().is_some_and(|it| missing.appended.contains(it))
             && !group.is_unfinished(origin.id)
             && origin.id <= last_delivered;
-        if !follows_appended && self.has_entry(&origin, key, id)? {
+        let has_entry = self.has_entry(&origin, key, id)?;
+        if has_entry && !follows_appended {
             self.make_due(&origin, origin.id)?;
         } else if missing.are_added
             && origin.fields.count() > 0
@@ -166,10 +190,13 @@ impl ApplyContext<'_> {
         {
             let key = origin.stream.clone();
             let fields = origin.fields.clone();
+            self.count_copied_letter(&fields);
             let added = self.add(&Add { key, fields, must_exist: true, ..Add::default() })?;
             missing.appended.extend(queue);
-            // The job goes on under its new id, so the old one is no longer dead.
-            self.remove_outcomes(&origin.stream, &origin.group, &[origin.id])?;
+            // The job goes on under its new id, so the old one is no longer dead. But another entry may have that id by now.
+            if has_entry || !self.has_id(&origin)? {
+                self.remove_outcomes(&origin.stream, &origin.group, &[origin.id])?;
+            }
             if let Reply::Added(new) = added {
                 self.exclude_from(&origin.stream, &others, new);
             }
@@ -239,6 +266,12 @@ impl ApplyContext<'_> {
         }
         let fields = stream.fields(self.blocks, origin.id)?;
         Ok(fields.is_some_and(|fields| origin.has_content_of(&fields)))
+    }
+
+    /// Whether the stream of a dead letter has any entry with its id.
+    fn has_id(&self, origin: &DeadLetterMetadata) -> Result<bool, Fault> {
+        let stream = self.state.find_stream(&origin.stream);
+        stream.map_or(Ok(false), |it| it.contains(self.blocks, origin.id))
     }
 
     fn make_due(&mut self, origin: &DeadLetterMetadata, id: EntryId) -> Result<(), Fault> {

@@ -8,6 +8,7 @@ use crate::api::command::demands::Demand;
 use crate::api::command::{Command, DeliveryCommand, ReadFrom, ReadGroup, ScheduleCommand, Stamp};
 use crate::api::error::{Fault, Refusal};
 use crate::api::restriction::{Intake, Restriction};
+use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::reader_view::Next;
 use crate::shard::state::State;
@@ -33,6 +34,7 @@ impl State {
         let unfinished = groups.map(|it| it.pending.len() as u64 + it.blocked_count()).max();
         let room = WINDOW_ENTRIES.saturating_sub(unfinished.unwrap_or(0));
         restriction.closed_keys.insert(key.clone());
+        restriction.admits_look_ahead &= !self.rules.has(Behaviour::LookAheadRestrictions);
         restriction.intakes.entry(key.clone()).or_insert(Intake { pending: room, blocked: room });
         self.running.restriction = Some(restriction);
     }
@@ -136,7 +138,11 @@ fn is_starved(view: View<'_>, read: &ReadGroup, restriction: &Restriction) -> bo
         }
         let intake = restriction.intake_of(key);
         let has_ready = group.order.as_ref().is_some_and(|order| order.ready_count() > 0);
-        let may_find = intake.blocked > 0 || !group.is_ordered() || has_ready;
+        let may_find = if group.has_unknown_keys() && !restriction.admits_look_ahead {
+            has_ready && group.knows_pending_keys() || !group.needed_keys().is_empty()
+        } else {
+            intake.blocked > 0 || !group.is_ordered() || has_ready
+        };
         if may_find && (intake.pending > 0 || read.no_ack) {
             return false;
         }

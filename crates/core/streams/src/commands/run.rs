@@ -17,6 +17,7 @@ impl ApplyContext<'_> {
         let view = self.state.at(self.now_ms);
         command.check_names(|key| view.has_other_type(key))?;
         self.load_named(command)?;
+        self.state.admit_deletions(self.blocks, command)?;
         match command {
             Command::Add(add) => self.add_if_conditions_hold(add),
             Command::AddAll(all) => self.add_all(all),

@@ -23,7 +23,6 @@ use crate::data::blocks::block::Blocks;
 use crate::data::idempotence::request::Request;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::record::{Guard, Record, made_name};
-use crate::shard::dirty::{self, Dirty};
 
 use super::context::{ApplyContext, Outcome};
 
@@ -303,25 +302,6 @@ impl ApplyContext<'_> {
     fn find_scheduled(&self, key: &[u8], name: &[u8]) -> Result<Option<Record>, Fault> {
         self.timetable(key).map_or(Ok(None), |timetable| timetable.find(self.blocks, name))
     }
-
-    /// Changes the timetable of a stream that exists, charges what the next checkpoint has to write
-    /// for that, and sets the stream's timer.
-    pub(super) fn change_timetable(
-        &mut self,
-        key: &[u8],
-        change: impl FnOnce(&mut Timetable, &dyn Blocks) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
-        let Some(stream) = self.state.find_stream_mut(key) else { return Ok(()) };
-        let timetable = stream.timetable_mut();
-        let before = charge_of(timetable);
-        change(timetable, self.blocks)?;
-        let after = charge_of(timetable);
-        self.state.note_dirty_bytes(dirty::KEY_BYTES + after.bytes.saturating_sub(before.bytes));
-        self.state.note_dirty_parts(after.parts.saturating_sub(before.parts));
-        self.state.note_freed_bytes(after.freed_bytes - before.freed_bytes);
-        self.state.update_timer(key);
-        Ok(())
-    }
 }
 
 /// The producer under which a stream remembers the request that scheduled an entry.
@@ -357,14 +337,6 @@ fn guard_of(schedule: &Schedule, replaced: Option<&Record>) -> Guard {
         _ if matches!(schedule.naming, Naming::Request(_)) => Guard::Request,
         _ => Guard::None,
     }
-}
-
-/// The size of a timetable's changes that the next checkpoint must write. A page counts once, however often it
-/// changes.
-fn charge_of(timetable: &Timetable) -> Dirty {
-    let unsaved = &timetable.parts.unsaved;
-    let parts = unsaved.added.len() + unsaved.removed.len();
-    Dirty { bytes: unsaved.added_bytes, parts, freed_bytes: unsaved.removed_bytes }
 }
 
 /// The cron expressions of these entries, each once.

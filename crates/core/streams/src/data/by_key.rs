@@ -5,3 +5,4 @@ pub(super) mod key_queue;
 pub(crate) mod order;
 pub(super) mod ordered_group;
 pub(crate) mod turns;
+mod unknown_keys;

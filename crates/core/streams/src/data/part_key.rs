@@ -27,6 +27,7 @@
 //! "s" stream 14 tier u64 chunk u64        a chunk of the fingerprints of its request ids
 //! "s" stream 15 list u64 chunk u64        a chunk of the summaries of the pages of a group's outcomes
 //! "s" stream 16 list u64 chunk u64        a chunk of the summaries of the pages of their ages
+//! "s" stream 17 number u64                a long text of an outcome that may be archived
 //! "s" stream 20                           when it was last touched, for IDLE-MS
 //! "s" stream 60                           its expiry
 //! "s" stream 61                           its number for WATCH
@@ -49,6 +50,7 @@ use crate::api::session::{ReadSession, SessionId};
 use super::groups::group::GroupNumber;
 use super::idempotence::window::Tier;
 use super::timetable::outcome::ListNumber;
+use super::timetable::parts::FIRST_ARCHIVABLE;
 
 const STREAM: u8 = b's';
 const SESSION: u8 = b'x';
@@ -70,6 +72,7 @@ const ELEMENTS: u8 = 13;
 const FINGERPRINTS: u8 = 14;
 const OUTCOMES: u8 = 15;
 const OUTCOME_AGES: u8 = 16;
+const ARCHIVABLE_TEXT: u8 = 17;
 const TOUCHED: u8 = 20;
 const EXPIRY: u8 = 60;
 const WATCH: u8 = 61;
@@ -289,7 +292,14 @@ fn read_timetable(kind: u8, from: &mut Fields<'_, ()>) -> Result<TimetablePart, 
         TIMETABLE => TimetablePart::Counters,
         TIMETABLE_ENTRIES => TimetablePart::EntrySummaries(number(from)?),
         TIMETABLE_NAMES => TimetablePart::NameSummaries(number(from)?),
-        TIMETABLE_FETCHED => TimetablePart::Fetched(number(from)?),
+        TIMETABLE_FETCHED => match number(from)? {
+            number @ ..FIRST_ARCHIVABLE => TimetablePart::Fetched(number),
+            _ => return Err(()),
+        },
+        ARCHIVABLE_TEXT => match number(from)? {
+            number @ FIRST_ARCHIVABLE.. => TimetablePart::Fetched(number),
+            _ => return Err(()),
+        },
         OUTCOMES => TimetablePart::OutcomeSummaries(ListNumber(number(from)?), number(from)?),
         OUTCOME_AGES => TimetablePart::AgeSummaries(ListNumber(number(from)?), number(from)?),
         _ => return Err(()),
@@ -325,6 +335,9 @@ fn put_timetable(key: &mut Vec<u8>, stream: StreamNumber, part: TimetablePart) {
         TimetablePart::Counters => put(key, stream, TIMETABLE, &[]),
         TimetablePart::EntrySummaries(chunk) => put(key, stream, TIMETABLE_ENTRIES, &[chunk]),
         TimetablePart::NameSummaries(chunk) => put(key, stream, TIMETABLE_NAMES, &[chunk]),
+        TimetablePart::Fetched(number @ FIRST_ARCHIVABLE..) => {
+            put(key, stream, ARCHIVABLE_TEXT, &[number])
+        }
         TimetablePart::Fetched(number) => put(key, stream, TIMETABLE_FETCHED, &[number]),
         TimetablePart::OutcomeSummaries(list, chunk) => {
             put(key, stream, OUTCOMES, &[list.0, chunk])
@@ -340,9 +353,20 @@ pub fn timetable_part_key(part: TimetableKey) -> Bytes {
     PartKey::Timetable(part.stream, TimetablePart::Fetched(part.number)).encode()
 }
 
-/// The prefix of all keys that [`timetable_part_key`] returns for a stream.
-pub(crate) fn timetable_parts_prefix(stream: StreamNumber) -> Bytes {
-    [&stream_prefix(stream)[..], &[TIMETABLE_FETCHED]].concat().into()
+/// The prefixes of all keys that [`timetable_part_key`] returns for a stream.
+pub(crate) fn timetable_parts_prefixes(stream: StreamNumber) -> [Bytes; 2] {
+    [TIMETABLE_FETCHED, ARCHIVABLE_TEXT]
+        .map(|kind| [&stream_prefix(stream)[..], &[kind]].concat().into())
+}
+
+/// The stream and the position of a part that may be archived, if it is the long text of an outcome.
+pub fn text_of_part(key: &[u8]) -> Option<(StreamNumber, u64)> {
+    match PartKey::decode(key) {
+        Some(PartKey::Timetable(stream, TimetablePart::Fetched(number))) => {
+            Some((stream, number.checked_sub(FIRST_ARCHIVABLE)?))
+        }
+        _ => None,
+    }
 }
 
 /// The key under which a sealed block is stored. The value is
@@ -393,8 +417,9 @@ pub fn lost_with_part(key: &[u8]) -> Option<LostBlocks> {
 pub fn last_fetched_key(key: &[u8]) -> Option<Bytes> {
     match PartKey::decode(key)? {
         PartKey::IndexPage(stream, _) => Some(page_part_key(stream, PageNumber(u64::MAX))),
-        PartKey::Timetable(stream, TimetablePart::Fetched(_)) => {
-            Some(PartKey::Timetable(stream, TimetablePart::Fetched(u64::MAX)).encode())
+        PartKey::Timetable(stream, TimetablePart::Fetched(number)) => {
+            let last = if number < FIRST_ARCHIVABLE { FIRST_ARCHIVABLE - 1 } else { u64::MAX };
+            Some(PartKey::Timetable(stream, TimetablePart::Fetched(last)).encode())
         }
         _ => last_block_key(key),
     }

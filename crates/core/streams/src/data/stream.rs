@@ -141,7 +141,7 @@ impl Stream {
         self.timetable.as_ref().is_some_and(|timetable| timetable.entries.len() > 0)
     }
 
-    /// The stream's scheduled entries. Creates an empty timetable if the stream has none.
+    /// The stream's scheduled entries and outcomes. Creates an empty timetable if the stream has none.
     pub(crate) fn timetable_mut(&mut self) -> &mut Timetable {
         let number = self.number;
         self.timetable.get_or_insert_with(|| Box::new(Timetable::new(number)))

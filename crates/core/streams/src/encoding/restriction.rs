@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! node | count | closed key ... | admits groups u8 | flags u8 | count | (key | pending | blocked) ...
-//! flags   1: admits consumers; 2, from format 16: refuses surplus ids; 4, from format 17: refuses more outcomes
+//! flags   1: admits consumers; 2, from format 16: refuses surplus ids; 4, from format 17: refuses more outcomes;
+//!         8, from format 18: refuses to look ahead
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,17 +16,10 @@ use super::primitives::{Decoder, Put};
 use crate::api::error::Fault;
 use crate::api::restriction::{Intake, Restriction};
 
-/// The values of `admits_consumers`, `admits_surplus_ids` and `admits_outcomes`, in the order of their flags.
-const FLAGS: [(bool, bool, bool); 8] = [
-    (false, true, true),
-    (true, true, true),
-    (false, false, true),
-    (true, false, true),
-    (false, true, false),
-    (true, true, false),
-    (false, false, false),
-    (true, false, false),
-];
+const ADMITS_CONSUMERS: u8 = 1;
+const REFUSES_SURPLUS_IDS: u8 = 2;
+const REFUSES_OUTCOMES: u8 = 4;
+const REFUSES_LOOK_AHEAD: u8 = 8;
 
 records! {
     Intake { pending, blocked }
@@ -36,9 +30,12 @@ impl Encoded for Restriction {
         self.node.put(to);
         self.closed_keys.put(to);
         self.admits_groups.put(to);
-        to.put_choice(
-            &FLAGS,
-            &(self.admits_consumers, self.admits_surplus_ids, self.admits_outcomes),
+        let flag_if = |is_set, flag| if is_set { flag } else { 0 };
+        to.put_u8(
+            flag_if(self.admits_consumers, ADMITS_CONSUMERS)
+                | flag_if(!self.admits_surplus_ids, REFUSES_SURPLUS_IDS)
+                | flag_if(!self.admits_outcomes, REFUSES_OUTCOMES)
+                | flag_if(!self.admits_look_ahead, REFUSES_LOOK_AHEAD),
         );
         self.intakes.put(to);
     }
@@ -47,15 +44,19 @@ impl Encoded for Restriction {
         let node = Encoded::read(from)?;
         let closed_keys = Encoded::read(from)?;
         let admits_groups = Encoded::read(from)?;
-        let (admits_consumers, admits_surplus_ids, admits_outcomes) = from.choice(&FLAGS)?;
+        let flags = from.u8()?;
+        if flags >= 2 * REFUSES_LOOK_AHEAD {
+            return Err(from.damaged("unknown flag of a restriction"));
+        }
         let intakes = Encoded::read(from)?;
         Ok(Self {
             node,
             closed_keys,
             admits_groups,
-            admits_consumers,
-            admits_surplus_ids,
-            admits_outcomes,
+            admits_consumers: flags & ADMITS_CONSUMERS != 0,
+            admits_surplus_ids: flags & REFUSES_SURPLUS_IDS == 0,
+            admits_outcomes: flags & REFUSES_OUTCOMES == 0,
+            admits_look_ahead: flags & REFUSES_LOOK_AHEAD == 0,
             intakes,
         })
     }

@@ -340,6 +340,9 @@ tags! {
         ProtectBesideNoProtect = 242,
         RequestIdReused = 243,
         ScheduledDiffers = 244,
+        RedriveTooLarge = 245,
+        DeletionTooWide = 246,
+        TooMuchWork = 247,
     }
 }
 

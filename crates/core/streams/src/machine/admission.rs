@@ -55,7 +55,7 @@ pub struct Headroom {
 
 #[derive(Clone, Debug)]
 pub struct Verdict {
-    /// About what the command adds within its restriction, with the evicted streams that it loads.
+    /// About what the command adds within its restriction, with its passing memory and the evicted streams that it loads.
     pub bytes: u64,
     pub restriction: Option<Restriction>,
 }
@@ -67,8 +67,9 @@ impl State {
         let mut judge =
             Judge { state: self, headroom, bytes: 0, restriction: unrestricted.clone() };
         judge.command(command);
+        let passing_bytes: u64 = command.with_steps().map(|step| self.passing_bytes(step)).sum();
         Verdict {
-            bytes: judge.bytes + self.loaded_bytes(command),
+            bytes: judge.bytes + passing_bytes + self.loaded_bytes(command),
             restriction: Some(judge.restriction).filter(|it| *it != unrestricted),
         }
     }
@@ -108,6 +109,7 @@ impl<'a> Judge<'a> {
         };
         for step in command.with_steps() {
             self.outcomes(step);
+            self.look_ahead(step);
             match step {
                 Command::Script(script) => self.script(script),
                 Command::AddEach(appends) => {
@@ -129,7 +131,18 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Keeps the outcomes of jobs from growing while memory or disk is full.
+    /// Keeps the groups of a stream that must not grow from reading the keys of all their unfinished jobs.
+    fn look_ahead(&mut self, step: &Command) {
+        let may_read_keys = matches!(
+            step,
+            Command::Delivery(_) | Command::Script(_) | Command::Group(GroupCommand::Due { .. })
+        );
+        self.restriction.admits_look_ahead &= !(may_read_keys
+            && self.state.rules.has(Behaviour::LookAheadRestrictions)
+            && step.keys().any(|key| self.must_not_grow(key)));
+    }
+
+    /// Keeps the outcomes of jobs from growing while a disk is full, or their stream must not grow.
     fn outcomes(&mut self, step: &Command) {
         let may_end_jobs = matches!(
             step,
@@ -145,10 +158,10 @@ impl<'a> Judge<'a> {
             }
             None => self.state.stub(key).is_some(),
         };
+        let lacks_room = |key: &&Bytes| self.headroom.is_disk_full || self.must_not_grow(key);
         let must_not_grow = may_end_jobs
-            && (self.headroom.is_disk_full || !self.is_below(Short))
             && self.state.rules.has(Behaviour::OutcomeRestrictions)
-            && step.keys().any(may_keep_outcomes);
+            && step.keys().filter(lacks_room).any(may_keep_outcomes);
         self.restriction.admits_outcomes &= !must_not_grow;
     }
 
@@ -156,7 +169,9 @@ impl<'a> Judge<'a> {
         let state = self.state;
         let bytes_per_key = LazyCell::new(|| state.added_bytes(step));
         step.visit_demands(|demand| match demand {
-            Demand::Data(key) => self.data(key, *bytes_per_key, self.ceiling_of_command(step, key)),
+            Demand::Data(key) => {
+                self.data(key, *bytes_per_key, self.ceiling_of_command(step, key, *bytes_per_key))
+            }
             Demand::Group { key, group } => {
                 if self.group(key, group).is_none() {
                     self.restriction.admits_groups &=
@@ -193,20 +208,35 @@ impl<'a> Judge<'a> {
         self.headroom.memory.is_large(&footprint).then(|| footprint.main_kind())
     }
 
-    /// The level from which a command is refused; `None` if that depends on whether its key is new or large.
-    fn ceiling_of_command(&self, command: &Command, key: &[u8]) -> Option<MemoryLevel> {
+    /// The level from which a command that adds `bytes` is refused; `None` if that depends on whether its key is new or large.
+    fn ceiling_of_command(&self, command: &Command, key: &[u8], bytes: u64) -> Option<MemoryLevel> {
         match command.costs().adds {
             // The backup may be that of a cluster which had reached the first threshold.
             Adds::Piece(_) => Some(HalfReserve),
             // A redrive adds to other keys than its own.
-            Adds::Redriven => Some(Short),
-            Adds::Policy(_) => Some(self.ceiling_for_workers(key)),
-            Adds::Retention(_) | Adds::Cancelled(_) => Some(Overdrawn),
+            Adds::Redriven(_) => Some(Short),
+            // From the first threshold on, the group could not read all its new keys.
+            Adds::Policy { .. }
+                if bytes > GROUP_BYTES.max(self.headroom.memory.limit_bytes / 100) =>
+            {
+                Some(Short)
+            }
+            Adds::Policy { .. } | Adds::Pause(_) => Some(self.ceiling_for_workers(key)),
+            Adds::Retention(_) | Adds::Cancelled { .. } => Some(Overdrawn),
             Adds::DueEntries => {
                 (self.large_kind(key) == Some(MemoryKind::Schedules)).then_some(Full)
             }
             Adds::Nothing
             | Adds::Arguments
+            | Adds::Appends
+            | Adds::Scheduled
+            | Adds::Outcomes(..)
+            | Adds::Settled(..)
+            | Adds::Released(_)
+            | Adds::Upkeep(..)
+            | Adds::Pages(_)
+            | Adds::Moves(_)
+            | Adds::Removal(_)
             | Adds::Group { .. }
             | Adds::Consumer(_)
             | Adds::Delivered(_)

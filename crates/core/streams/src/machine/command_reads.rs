@@ -203,7 +203,7 @@ impl FetchForecast<'_> {
         }
     }
 
-    /// Adds the entry of a job that is to be cancelled, and the dead letters that are searched for it.
+    /// Adds the entry and the outcome of a job that is to be cancelled, and the dead letters that are searched for it.
     fn add_cancelled(
         &mut self,
         ahead: &ForecastContext<'_>,
@@ -212,12 +212,11 @@ impl FetchForecast<'_> {
         id: EntryId,
     ) {
         self.add_entries(stream, [id].into_iter());
-        let Some(group) = stream.groups.get(name).filter(|it| it.meta.last_dead_letter.is_some())
-        else {
-            return;
-        };
+        let Some(group) = stream.groups.get(name) else { return };
+        self.add_outcome(stream, group, id);
         let now_ms = ahead.now_ms();
-        if let Ok(state) = stream.job_state(self.blocks, group, ahead.state.rules, now_ms, id)
+        if group.meta.last_dead_letter.is_some()
+            && let Ok(state) = stream.job_state(self.blocks, group, ahead.state.rules, now_ms, id)
             && let Some(search) = LetterSearch::of(group, id, &state, now_ms)
             && let Some(dead) = ahead.stored_stream(&search.key)
         {
@@ -225,7 +224,7 @@ impl FetchForecast<'_> {
         }
     }
 
-    /// Adds the entries that dead letters came from. Reads the dead letters to find them.
+    /// Adds the entries that dead letters came from, and their outcomes. Reads the dead letters to find them.
     fn add_redriven(
         &mut self,
         ahead: &ForecastContext<'_>,
@@ -236,9 +235,12 @@ impl FetchForecast<'_> {
         for id in ids(dead) {
             if let Ok(Some(fields)) = dead.find(self.blocks, id, |entry| entry.texts())
                 && let Some(origin) = DeadLetterMetadata::of(&fields)
-                && let Some(stream) = ahead.stored_stream(&origin.stream)
+                && let Some(stream) = ahead.state.loaded(&origin.stream)
             {
                 self.add_entries(stream, [origin.id].into_iter());
+                if let Some(group) = stream.groups.get(&origin.group) {
+                    self.add_outcome(stream, group, origin.id);
+                }
             }
         }
     }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use crate::api::command::{Command, DeliveryCommand, SettlementCommand, Stamp, Step};
 use crate::api::dialect::Dialect;
-use crate::api::error::{Fault, Refusal};
+use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::event::Event;
 use crate::api::id::StreamNumber;
 use crate::api::limits::{SAVED_ITEMS_FEW, SAVED_ITEMS_MAX};
@@ -26,6 +26,7 @@ use crate::data::values::charges::Charges;
 use crate::shard::state::State;
 
 use super::step::Done;
+use super::walks::Walks;
 
 /// A transaction or a script that is being applied.
 pub(super) struct Compound<'a> {
@@ -53,6 +54,7 @@ pub(super) struct Compound<'a> {
     /// The keys of scripts' streams whose backlog was full at the start, and that have not accepted an append
     /// since.
     full: BTreeSet<Bytes>,
+    walks: Walks,
 }
 
 #[derive(Clone, Copy)]
@@ -73,6 +75,15 @@ pub(super) enum Halt {
 impl From<Fault> for Halt {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
+    }
+}
+
+impl From<Stop> for Halt {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Refused(refusal) => Self::Limit(refusal),
+            Stop::Fault(fault) => Self::Fault(fault),
+        }
     }
 }
 
@@ -102,6 +113,7 @@ impl<'a> Compound<'a> {
             handled_bytes: 0,
             mark: None,
             is_worker: false,
+            walks: Walks::default(),
         }
     }
 
@@ -130,6 +142,9 @@ impl<'a> Compound<'a> {
     /// Applies a step that is no script.
     pub(super) fn step(&mut self, step: &Step) -> Result<Reply<EntryRef>, Halt> {
         let reply = match step {
+            Step::Command(_) if self.has_rewritten_too_much() || self.rebuilds_too_much(step) => {
+                Reply::Refused(Refusal::TooMuchWork)
+            }
             Step::Command(command) if self.full.is_empty() => self.command(command)?,
             Step::Command(command) => self.command_within_backlog(command)?,
             Step::Query(query) => self.state.answer_step(self.blocks, query)?,
@@ -138,6 +153,19 @@ impl<'a> Compound<'a> {
             Reply::Refused(refusal) if refusal.is_limit() => self.meet(refusal),
             reply => Ok(reply),
         }
+    }
+
+    /// The rewritten pages are at most all pages, so a command that can't be undone is better completed.
+    fn has_rewritten_too_much(&self) -> bool {
+        self.state.running.rewritten.bytes >= self.state.budgets.transaction_reply_bytes
+            && !self.has_lasting_change()
+    }
+
+    /// Counts what the step may rebuild. A transaction was judged before its first step, and has room here for groups
+    /// that have grown since.
+    fn rebuilds_too_much(&mut self, step: &Step) -> bool {
+        let items_max = 2 * self.state.budgets.repeated_items;
+        self.state.rebuild(step).is_some_and(|walk| self.walks.add(walk) > items_max)
     }
 
     /// Handles a step that has hit a limit: halts the transaction or script. Before rules V13, the

@@ -6,7 +6,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::id::{BlockKey, PageKey, StreamNumber};
-use crate::api::limits::READ_BYTES_MAX;
+use crate::api::limits::{JOB_STATES_BYTES, READ_BYTES_MAX};
 use crate::api::query::reads::QueryReads;
 use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
@@ -217,19 +217,28 @@ impl<'a> FetchForecast<'a> {
         }
     }
 
-    /// Adds the blocks of the jobs that lie ahead of the group, and the pages with the outcomes of the others.
+    /// Adds the blocks of the jobs that lie ahead of the group, and the outcomes of the others.
     fn add_jobs(&mut self, stream: &Stream, name: &[u8], ids: &[EntryId]) {
         let Some(group) = stream.groups.get(name) else { return };
+        let mut texts_bytes = 0;
         for &id in ids {
             if id > group.meta.last_id {
                 self.add_range(stream, RangeRead::range(id, id, false, 1));
-            } else if let Some((timetable, list)) =
-                stream.timetable.as_ref().zip(group.meta.outcomes)
-                && let Some(page) = timetable.outcomes.page_of(list, id)
-            {
-                self.add_timetable_part(timetable, page);
+            } else if texts_bytes < JOB_STATES_BYTES {
+                texts_bytes += self.add_outcome(stream, group, id);
             }
         }
+    }
+
+    /// Adds the page with the outcome of a job, and once that is at hand, its long text. Returns the size of that text.
+    pub(super) fn add_outcome(&mut self, stream: &Stream, group: &Group, id: EntryId) -> usize {
+        let Some((timetable, list)) = stream.timetable.as_ref().zip(group.meta.outcomes) else {
+            return 0;
+        };
+        let page = timetable.outcomes.page_of(list, id);
+        let text = timetable.outcomes.text_of(&timetable.parts, self.blocks, list, id);
+        page.into_iter().chain(text).for_each(|part| self.add_timetable_part(timetable, part));
+        text.map_or(0, |it| it.bytes)
     }
 
     /// Adds the block with the last delivered id of each group whose lag is unknown and has to be counted.

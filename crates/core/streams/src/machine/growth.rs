@@ -4,12 +4,13 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::Command;
-use crate::api::command::costs::Adds;
+use crate::api::command::costs::{Adds, PolicyChange};
+use crate::api::command::{Command, DeliveryCommand};
 use crate::api::limits::REQUEST_ID_BYTES;
 use crate::api::number::read_number;
 use crate::api::restore::Piece;
 use crate::api::string::StringCommand;
+use crate::data::heap::HeapBytes;
 use crate::data::part_key::PartKey;
 use crate::shard::checkpoint::export::part_named;
 use crate::shard::evictable::is_evictable;
@@ -21,6 +22,10 @@ pub(super) const KEY_BYTES: u64 = 1 << 10;
 pub(super) const GROUP_BYTES: u64 = 8 << 10;
 pub(super) const ITEM_BYTES: u64 = 200;
 
+/// The memory of a pending or blocked entry's place in the order: with a queue of its own, and in a long queue.
+pub(super) const OWN_QUEUE_BYTES: u64 = 250;
+const SHARED_QUEUE_BYTES: u64 = 70;
+
 /// The most items in a chunk of a checkpoint.
 const CHUNK_ITEMS_MAX: u64 = 128;
 
@@ -29,8 +34,23 @@ impl State {
     /// data.
     pub(super) fn added_bytes(&self, command: &Command) -> u64 {
         match command.costs().adds {
-            Adds::Nothing | Adds::MovedElements(_) | Adds::Group { .. } | Adds::Consumer(_) => 0,
-            Adds::Arguments | Adds::DueEntries | Adds::Redriven | Adds::Delivered(_) => {
+            Adds::Nothing
+            | Adds::Appends
+            | Adds::Outcomes(..)
+            | Adds::Settled(..)
+            | Adds::Upkeep(..)
+            | Adds::Pages(_)
+            | Adds::Moves(_)
+            | Adds::Removal(_)
+            | Adds::MovedElements(_)
+            | Adds::Group { .. }
+            | Adds::Consumer(_) => 0,
+            Adds::Released(nack) => self.forced_bytes(&nack.key, nack.ids.len()),
+            Adds::Delivered(DeliveryCommand::Claim(claim)) => {
+                self.forced_bytes(&claim.key, claim.ids.len())
+            }
+            Adds::Redriven(count) => command.keys().map(|key| self.forced_bytes(key, count)).sum(),
+            Adds::Arguments | Adds::Scheduled | Adds::DueEntries | Adds::Delivered(_) => {
                 (command.approximate_bytes() + REQUEST_ID_BYTES) as u64
             }
             Adds::Strings(strings) => {
@@ -40,14 +60,45 @@ impl State {
             Adds::Copy { key, .. } => {
                 self.listed(key).map_or(0, |it| it.outline().memory_bytes as u64)
             }
-            Adds::Policy(key) | Adds::Retention(key) => {
-                let stays_anyway =
-                    self.loaded_key(key).is_some_and(|it| !is_evictable(it, self.rules));
-                if stays_anyway { 0 } else { GROUP_BYTES }
+            Adds::Policy { key, group, change } => {
+                self.pinning_bytes(key) + self.reordering_bytes(key, group, change)
             }
-            Adds::Cancelled(_) => size_of::<EntryId>() as u64,
+            Adds::Pause(key) | Adds::Retention(key) => self.pinning_bytes(key),
+            Adds::Cancelled { .. } => size_of::<EntryId>() as u64,
             Adds::Piece(piece) => self.restored_bytes(piece),
         }
+    }
+
+    /// What it adds if up to `count` entries of a stream become pending without a read. An earlier step may still fill the
+    /// stream, so this is never 0.
+    fn forced_bytes(&self, key: &[u8], count: usize) -> u64 {
+        let length = self.listed(key).map_or(0, |it| it.outline().length);
+        length.min(count as u64).max(1) * ITEM_BYTES
+    }
+
+    /// What it adds if a stream can no longer be evicted.
+    fn pinning_bytes(&self, key: &[u8]) -> u64 {
+        let stays_anyway = self.loaded_key(key).is_some_and(|it| !is_evictable(it, self.rules));
+        if stays_anyway { 0 } else { GROUP_BYTES }
+    }
+
+    /// The most that a change of policy adds, once the group has read the new keys of its unfinished jobs. Only those
+    /// reads can tell how many of the jobs share a key.
+    fn reordering_bytes(&self, key: &[u8], group: &[u8], change: PolicyChange<'_>) -> u64 {
+        let Some(group) = self.loaded(key).and_then(|it| it.groups.get(group)) else { return 0 };
+        let present = group.meta.policy.clone().unwrap_or_default();
+        let new = match change {
+            PolicyChange::Replace(policy) => policy,
+            PolicyChange::Patch(patch) => &patch.applied_to(&present),
+        };
+        let entry_bytes = match (new.key_field(), &new.priority_by) {
+            _ if new.has_same_keys(&present) => 0,
+            (Some(_), _) => OWN_QUEUE_BYTES,
+            (None, Some(_)) => SHARED_QUEUE_BYTES,
+            (None, None) => 0,
+        };
+        let unfinished_count = group.pending.len() as u64 + group.blocked_count();
+        (unfinished_count * entry_bytes).saturating_sub(group.order.heap_bytes() as u64)
     }
 
     fn added_to_strings(&self, command: &StringCommand) -> u64 {
@@ -84,6 +135,8 @@ fn decoded_bytes(name: &[u8], value: &[u8]) -> u64 {
         Some(
             PartKey::FingerprintChunk(..) | PartKey::KeyChunk(..) | PartKey::CancelledChunk(..),
         ) => count * ITEM_BYTES / 4,
+        // Each key in the line has a queue.
+        Some(PartKey::TurnChunk(..)) => count * (OWN_QUEUE_BYTES - SHARED_QUEUE_BYTES),
         Some(PartKey::Group(..)) => KEY_BYTES,
         _ => 0,
     }

@@ -32,7 +32,7 @@ impl State {
     }
 
     /// A transaction itself visits nothing: the caller adds up its steps.
-    fn visited_by_step(&self, now_ms: u64, step: &Command) -> u64 {
+    pub(super) fn visited_by_step(&self, now_ms: u64, step: &Command) -> u64 {
         match step.costs().visits {
             Visits::Nothing => 0,
             Visits::OwnKeysIfPast(time) if time.unix_ms(now_ms) > now_ms => 0,

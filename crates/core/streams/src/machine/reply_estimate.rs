@@ -5,9 +5,11 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::collection::{Reading, Shown};
+use crate::api::collection::{Change, Reading, Shown};
 use crate::api::command::costs::Returns;
-use crate::api::command::{AutoClaim, Command, DeliveryCommand, ReadFrom, ReadGroup, Step};
+use crate::api::command::{
+    AutoClaim, CollectionCommand, Command, DeliveryCommand, ReadFrom, ReadGroup, Step,
+};
 use crate::api::limits::{READ_BYTES_MAX, UNRESERVED_BYTES_MAX};
 use crate::api::query::Query;
 use crate::api::query::reads::QueryReads;
@@ -137,7 +139,10 @@ impl State {
     fn elements_size(&self, key: &[u8], reading: &Reading) -> ReplySize {
         match reading {
             Reading::Length | Reading::Count(_) | Reading::Rank { .. } => ReplySize::LITTLE,
-            Reading::All { shown: Shown::Both } | Reading::Range { .. } | Reading::Items { .. } => {
+            Reading::All { shown: Shown::Both } | Reading::Range { shown: Shown::Both, .. } => {
+                ReplySize::About(self.with_second_values(key, self.reading_bytes(key, reading)))
+            }
+            Reading::Range { .. } | Reading::Items { .. } => {
                 ReplySize::About(self.reading_bytes(key, reading))
             }
             Reading::All { shown: Shown::Names | Shown::Contents }
@@ -147,6 +152,11 @@ impl State {
             | Reading::Scan { .. }
             | Reading::Sample { .. } => ReplySize::Unknown,
         }
+    }
+
+    /// Adds an item for the score or the value of each element, to the `bytes` of elements that were counted as one item each.
+    fn with_second_values(&self, key: &[u8], bytes: u64) -> u64 {
+        bytes + bytes / self.elements_bytes(key, |_| 1).max(1) * ITEM_BYTES as u64
     }
 
     /// The size of the reply to a command.
@@ -166,14 +176,18 @@ impl State {
                 if claim.just_id { 0 } else { claim.ids.iter().map(of_id).sum() }
             }
             Returns::Delivered(DeliveryCommand::AutoClaim(claim)) => self.claimed_bytes(claim),
-            Returns::Strings | Returns::Elements(_) => self.command_bytes(command),
+            Returns::Strings => self.command_bytes(command),
+            Returns::Elements(CollectionCommand::Change { key, change: Change::Pop { .. } }) => {
+                self.with_second_values(key, self.command_bytes(command))
+            }
+            Returns::Elements(_) => self.command_bytes(command),
             Returns::Steps(steps) => {
                 return ReplySize::of_all(steps.iter().map(|step| match step {
                     Step::Command(command) => self.command_reply_size(command),
                     Step::Query(query) => self.query_reply_size(query, None),
                 }));
             }
-            Returns::Script(_) | Returns::Little | Returns::WholeKey(_) => {
+            Returns::JobState | Returns::Script(_) | Returns::Little | Returns::WholeKey(_) => {
                 return ReplySize::Unknown;
             }
         })
@@ -203,7 +217,7 @@ impl State {
                 ReadFrom::History(id) => (None, self.unfinished(key, &read.group, *id, count)),
                 ReadFrom::New => {
                     let redelivers = read.claim_idle_ms.is_some()
-                        || group.is_some_and(|it| it.meta.policy.is_some());
+                        || group.is_some_and(|it| it.meta.policy.is_some() || it.is_ordered());
                     let again =
                         redelivers.then(|| self.unfinished(key, &read.group, EntryId::MIN, count));
                     (
@@ -217,7 +231,15 @@ impl State {
                 }
             };
             let of_range = |range| self.entries_bytes(key, range, bytes_max.saturating_sub(sum));
-            sum + new.into_iter().chain(again).map(of_range).max().unwrap_or(0)
+            // The read has only new entries, or else unfinished ones and as many new ones as its COUNT leaves room for.
+            let beside = |again: RangeRead| {
+                let rest = new.map(|it| RangeRead {
+                    entries_max: count - again.entries_max.min(count),
+                    ..it
+                });
+                of_range(again) + rest.map_or(0, of_range)
+            };
+            sum + new.map_or(0, of_range).max(again.map_or(0, beside))
         })
     }
 

@@ -318,7 +318,7 @@ impl Host for RunningScript<'_, '_> {
             Call::Step(step) => self.step(&step, steps_left)?,
             Call::Publish(message) => self.publish(&message),
         };
-        let reply_bytes = reply.approximate_bytes();
+        let reply_bytes = reply.text_bytes();
         if reply_bytes > self.compound.state.budgets.script_reply_bytes {
             return Err(Halt::Limit(OVER_BUDGET));
         }

@@ -2,18 +2,22 @@
 //! decides whether a savepoint is set, so it uses only data that all replicas agree on, and reads no
 //! block.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use crate::api::collection::Reading;
-use crate::api::command::costs::{Adds, Returns};
+use crate::api::command::costs::{Adds, Returns, Work};
 use crate::api::command::{CollectionCommand, Command, DeliveryCommand, ReadFrom, ReadGroup, Step};
 use crate::api::error::Fault;
 use crate::api::limits::{
-    ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, NAME_BYTES_MAX, STRING_BYTES_MAX,
+    ELEMENT_BYTES_MAX, ELEMENT_OVERHEAD_BYTES, ELEMENT_SCAN_BYTES, NAME_BYTES_MAX,
+    REASON_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX, STRING_BYTES_MAX,
 };
 use crate::api::query::reads::QueryReads;
 use crate::api::query::{After, Query};
 use crate::api::reply_size::ITEM_BYTES;
+use crate::api::rules::Behaviour;
 use crate::api::scripting::Script;
 use crate::api::string::StringCommand;
 use crate::data::blocks::block::Blocks;
@@ -45,6 +49,25 @@ impl State {
             }
         }
         Ok(false)
+    }
+
+    /// Whether the steps of a transaction may reach its limit by the pages that they rewrite.
+    pub(super) fn may_rewrite_much(&self, steps: &[Step]) -> bool {
+        let bytes_max = self.budgets.transaction_reply_bytes;
+        let mut bytes = 0;
+        let mut timetables = BTreeMap::new();
+        for step in steps.iter().filter(|_| self.rules.has(Behaviour::PagesCount)) {
+            if let Step::Command(command) = step
+                && let Some(stream) = command.keys().next().and_then(|key| self.loaded(key))
+                && let Some(timetable) = &stream.timetable
+            {
+                let count = if let Work::Named(count) = command.costs().work { count } else { 1 };
+                // An outcome and a named entry are in two maps each.
+                bytes += (2 * count * SCHEDULED_PAGE_BYTES_MAX) as u64;
+                timetables.insert(stream.number, timetable.parts.bytes);
+            }
+        }
+        bytes >= bytes_max && timetables.values().sum::<u64>() >= bytes_max
     }
 
     fn is_too_long(&self, command: &Command) -> bool {
@@ -82,21 +105,33 @@ impl State {
                 .unwrap_or_default(),
             Adds::Nothing
             | Adds::Arguments
+            | Adds::Appends
+            | Adds::Scheduled
             | Adds::DueEntries
-            | Adds::Redriven
+            | Adds::Redriven(_)
+            | Adds::Outcomes(..)
+            | Adds::Settled(..)
+            | Adds::Released(_)
+            | Adds::Upkeep(..)
+            | Adds::Pages(_)
+            | Adds::Moves(_)
+            | Adds::Removal(_)
             | Adds::Group { .. }
             | Adds::Consumer(_)
             | Adds::Delivered(_)
-            | Adds::Policy(_)
+            | Adds::Policy { .. }
+            | Adds::Pause(_)
             | Adds::Retention(_)
-            | Adds::Cancelled(_)
+            | Adds::Cancelled { .. }
             | Adds::Piece(_) => Charges::default(),
         }
     }
 
     /// An estimate of the bytes that a command returns or copies.
     pub(super) fn command_bytes(&self, command: &Command) -> u64 {
-        match command.costs().returns {
+        match command.costs_under(self.rules).returns {
+            // A result may be eight times as long, but a savepoint is set far below the limits.
+            Returns::JobState => REASON_BYTES_MAX as u64,
             Returns::Delivered(DeliveryCommand::Read(read)) => {
                 let each =
                     read.streams.iter().map(|(key, from)| self.group_read_bytes(read, key, *from));

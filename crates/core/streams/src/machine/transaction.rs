@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::api::command::{Command, Step, Transaction};
-use crate::api::error::{Fault, Refusal, Stop};
+use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::query::Query;
 use crate::api::reply::{EntryRef, Reply};
@@ -28,6 +28,7 @@ impl Compound<'_> {
         let steps = &transaction.steps;
         if let Err(halt) = self
             .check_conditions(transaction)
+            .and_then(|()| self.check_deletions(transaction))
             .and_then(|()| self.prepare(steps))
             .and_then(|()| self.run_steps(steps))
         {
@@ -65,19 +66,24 @@ impl Compound<'_> {
 
     fn check_condition(&mut self, command: &Command) -> Result<(), Halt> {
         self.state.load_for_command(self.blocks, command)?;
-        self.state.check_condition(self.blocks, command).map_err(|stop| match stop {
-            Stop::Refused(refusal) => Halt::Limit(refusal),
-            Stop::Fault(fault) => Halt::Fault(fault),
-        })
+        Ok(self.state.check_condition(self.blocks, command)?)
     }
 
-    /// Refuses steps that would add to strings or collections which are above their limit already. Sets a
-    /// savepoint if the steps may meet a limit.
+    /// Refuses the steps before the first one runs, if their deletions are spread too widely.
+    fn check_deletions(&mut self, transaction: &Transaction) -> Result<(), Halt> {
+        Ok(transaction.commands().try_for_each(|it| self.state.admit_deletions(self.blocks, it))?)
+    }
+
+    /// Refuses steps that would take too long, or would add to strings or collections which are above their limit
+    /// already. Sets a savepoint if the steps may meet a limit.
     fn prepare(&mut self, steps: &[Step]) -> Result<(), Halt> {
         let state = &*self.state;
         // A single command is whole by itself, and a script sets its own savepoint.
         if !state.rules.has(Behaviour::WholeCompounds) || steps.len() < 2 {
             return Ok(());
+        }
+        if state.repeats_too_much(steps) {
+            return Err(Halt::Limit(Refusal::TooMuchWork));
         }
         let growth = steps.iter().fold(Charges::default(), |sum, step| sum + state.growth(step));
         let growing = Charges {
@@ -87,7 +93,7 @@ impl Compound<'_> {
         state.check_charges(growing, state.charges_max()).map_err(Halt::Limit)?;
         let may_overflow =
             state.check_charges(growing + growth, state.charges_with_overshoot()).is_err();
-        if may_overflow || state.are_large(self.blocks, steps)? {
+        if may_overflow || state.may_rewrite_much(steps) || state.are_large(self.blocks, steps)? {
             self.save(SAVED_ITEMS_MAX);
         }
         Ok(())
@@ -106,7 +112,7 @@ impl Compound<'_> {
         for (at, step) in steps.iter().enumerate() {
             let reply = match step {
                 step if replies_bytes >= self.state.budgets.transaction_reply_bytes
-                    && reads(step) =>
+                    && reads(step, self.state.rules) =>
                 {
                     self.meet(Refusal::TransactionReadsTooMuch)?
                 }
@@ -119,7 +125,10 @@ impl Compound<'_> {
             {
                 return Err(Halt::Limit(refusal.clone()));
             }
-            let reply_bytes = self.state.reply_bytes(self.blocks, &reply)?;
+            let mut reply_bytes = self.state.reply_bytes(self.blocks, &reply)?;
+            if self.state.rules.has(Behaviour::MeasuredReplies) {
+                reply_bytes += reply.records_bytes() as u64;
+            }
             self.count_reply(&reply, reply_bytes)?;
             replies_bytes += reply_bytes + self.state.discarded_bytes(step, &reply);
             let removed_later = is_lone_read || last_removal.is_some_and(|removal| removal > at);
@@ -194,9 +203,9 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
 }
 
 /// Whether the reply to a step may be long.
-fn reads(step: &Step) -> bool {
+fn reads(step: &Step, rules: Rules) -> bool {
     match step {
-        Step::Command(command) => command.returns_data(),
+        Step::Command(command) => command.costs_under(rules).returns.has_data(),
         Step::Query(query) => query.returns_data(),
     }
 }

@@ -9,6 +9,7 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::command::{Command, GroupCommand, Stamp, StreamCommand};
+use crate::api::controls::ObstacleKind;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::UPKEEP_ENTRIES_MAX;
@@ -37,6 +38,9 @@ pub(super) const WORK_MAX: usize = 2000;
 /// The entries that one search gives up share a budget for reading their blocks. That budget is the read limit
 /// of one command, divided by this number.
 const BLOCKS_SHARE: usize = 8;
+
+/// For how long no keys are read for a group that lacked the memory for them.
+const LOOK_AHEAD_RETRY_MS: u64 = 1000;
 
 /// The most groups that one search examines in a stream, and in all streams together.
 const STREAM_GROUPS_MAX: usize = 1000;
@@ -217,9 +221,12 @@ impl Search<'_> {
         let now_ms = self.view.now_ms();
         let rules = self.view.rules();
         let aged_out = |at_ms| stream.aged_out(self.blocks, limits, rules, at_ms);
+        // Each call searches the groups, so the second one is made only if anything may be overdue.
         let overdue = aged_out(now_ms.saturating_sub(AGE_SLACK_MS))?;
-        let aged = aged_out(now_ms)?.filter(|_| rules.has(Behaviour::AgeOfSingleEntries));
-        let Some((aged, overdue)) = aged.zip(overdue) else { return Ok(None) };
+        let Some(overdue) = overdue.filter(|_| rules.has(Behaviour::AgeOfSingleEntries)) else {
+            return Ok(None);
+        };
+        let Some(aged) = aged_out(now_ms)? else { return Ok(None) };
         let ids = *aged.start()..=*overdue.end();
         let read = RangeRead::range(*ids.start(), *ids.end(), false, 1);
         // The first id mostly tells, so that nothing is read of what is about to be removed.
@@ -232,7 +239,7 @@ impl Search<'_> {
     /// keys, a cancelled job that has timed out, or a pause that is over.
     fn find_given_up(&mut self, stream: &Stream, name: &Bytes, group: &Group) -> Result<(), Fault> {
         let ids = self.given_up_in(stream, group)?;
-        if group.has_unknown_keys() {
+        if group.has_unknown_keys() && !self.was_just_stopped(group) {
             self.work += UPKEEP_ENTRIES_MAX;
         } else if !group.meta.leaving.is_empty()
             || group.timed_out_runs(self.view.rules(), self.view.now_ms()).next().is_some()
@@ -243,6 +250,12 @@ impl Search<'_> {
         }
         self.propose(stream, name, ids);
         Ok(())
+    }
+
+    fn was_just_stopped(&self, group: &Group) -> bool {
+        let warnings = group.warnings.as_ref();
+        let stopped_ms = warnings.and_then(|it| it.noted_ms(ObstacleKind::LookAheadStopped));
+        stopped_ms.is_some_and(|at_ms| self.view.now_ms().abs_diff(at_ms) < LOOK_AHEAD_RETRY_MS)
     }
 
     fn given_up_in(&mut self, stream: &Stream, group: &Group) -> Result<Vec<EntryId>, Fault> {

@@ -13,7 +13,9 @@ impl State {
             + self.local.changed.heap_bytes()
             + self.local.frozen.heap_bytes()
             + self.local.awaiting_release.heap_bytes()
-            + part_keys_bytes(self.local.dropped_prefixes.len());
+            + part_keys_bytes(self.local.dropped_prefixes.len())
+            // The new shard of a split counts these keys, and the end of the split frees this copy of them.
+            + self.departed.as_ref().map_or(0, |it| it.state.footprint_of_keys().total());
         self.footprint_of_keys().with(MemoryKind::Buffers, buffers)
     }
 
@@ -72,7 +74,6 @@ impl State {
             let pieces_bytes = it.pieces.iter().map(|piece| piece.len()).sum();
             it.blocks.own_footprint().with(MemoryKind::Restores, pieces_bytes)
         });
-        let departed = self.departed.iter().map(|it| it.state.footprint_of_keys());
-        restores.chain(departed).fold(own, |sum, it| sum + it)
+        restores.fold(own, |sum, it| sum + it)
     }
 }

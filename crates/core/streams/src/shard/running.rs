@@ -1,7 +1,9 @@
 //! What lives for one command. A transaction is one command.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::savepoint::Savepoint;
-use crate::api::id::StreamNumber;
+use crate::api::id::{PageNumber, StreamNumber};
 use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
 use crate::api::restriction::Restriction;
 use crate::api::rules::{Behaviour, Rules};
@@ -18,6 +20,11 @@ pub(crate) struct RunningCommand {
     pub(crate) unwatched: Vec<(StreamNumber, u64)>,
     /// The bytes that the command copied; a transaction counts as one command.
     pub(crate) copied_bytes: u64,
+    /// The bytes that the command has copied into dead letters or out of them.
+    pub(crate) letters_bytes: u64,
+    pub(crate) rewritten: RewrittenPages,
+    /// The pages of the indexes of long streams in which the command deletes entries.
+    pub(crate) deleted_in: BTreeSet<(StreamNumber, PageNumber)>,
     /// The cost of the command's scripts so far, in bytes.
     pub(crate) script_bytes: u64,
     /// The number of items that the savepoint of the command has copied.
@@ -32,10 +39,27 @@ pub(crate) struct RunningCommand {
     pub(crate) savepoint: Option<Box<Savepoint>>,
 }
 
+/// The pages of timetables that a command has rewritten. Their new versions stay in memory until a checkpoint has them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RewrittenPages {
+    /// The size of those that existed before the command. A page that is rewritten again takes no further memory.
+    pub(crate) bytes: u64,
+    /// The number of the first part that the command has added to each timetable.
+    pub(crate) first_parts: BTreeMap<StreamNumber, u64>,
+}
+
 impl RunningCommand {
+    /// Whether the leader's restriction lets groups read the keys of all their unfinished jobs.
+    pub(crate) fn may_look_ahead(&self) -> bool {
+        self.restriction.as_ref().is_none_or(|it| it.admits_look_ahead)
+    }
+
     /// The cost of the command's copies, scripts and savepoint.
     pub(crate) fn cost_bytes(&self) -> u64 {
-        self.copied_bytes + self.script_bytes + self.saved_items * SAVED_ITEM_BYTES
+        self.copied_bytes
+            + self.letters_bytes
+            + self.script_bytes
+            + self.saved_items * SAVED_ITEM_BYTES
     }
 
     /// The command's other work, in the same unit.

@@ -10,13 +10,13 @@ use streams::reply::{Entry, Reply};
 use streams::{Headroom, Texts};
 
 use crate::joined_appends::joined;
-use crate::script::command;
+use crate::script::{Request, Words, command, shown};
 use crate::scripting::{Lines, script};
 use crate::stored::Stored;
 
-const NOW: Stamp = Stamp { now_ms: 1000 };
+pub(crate) const NOW: Stamp = Stamp { now_ms: 1000 };
 const LIMIT_BYTES: u64 = 100 << 20;
-const REFUSED: Reply<Entry> = Reply::Refused(Refusal::OutOfMemory(NodeId(2)));
+pub(crate) const REFUSED: Reply<Entry> = Reply::Refused(Refusal::OutOfMemory(NodeId(2)));
 
 /// A shard whose largest key is `s`, with 3,000 entries of which the consumer `hoarder` has read 1,500.
 fn shard(policy: &str) -> Stored {
@@ -38,7 +38,7 @@ fn shard(policy: &str) -> Stored {
     shard
 }
 
-fn headroom(shard: &Stored, level: MemoryLevel) -> Headroom {
+pub(crate) fn headroom(shard: &Stored, level: MemoryLevel) -> Headroom {
     let footprint = shard.state.footprint();
     let memory = NodeMemory {
         held_bytes: LIMIT_BYTES / 100 * level.percent(),
@@ -50,7 +50,7 @@ fn headroom(shard: &Stored, level: MemoryLevel) -> Headroom {
 }
 
 /// Judges and applies a command, as a leader does.
-fn propose(shard: &mut Stored, headroom: Headroom, command: &Command) -> Reply<Entry> {
+pub(crate) fn propose(shard: &mut Stored, headroom: Headroom, command: &Command) -> Reply<Entry> {
     let mut state = std::mem::take(&mut shard.state);
     let restriction = state.judge(command, &headroom).restriction;
     let applied = state.apply_with(Some(&Lines), restriction, shard, NOW, command).unwrap();
@@ -58,7 +58,7 @@ fn propose(shard: &mut Stored, headroom: Headroom, command: &Command) -> Reply<E
     shard.state.resolve(shard, applied.reply).unwrap()
 }
 
-fn run(shard: &mut Stored, level: MemoryLevel, line: &str) -> Reply<Entry> {
+pub(crate) fn run(shard: &mut Stored, level: MemoryLevel, line: &str) -> Reply<Entry> {
     propose(shard, headroom(shard, level), &command(line))
 }
 
@@ -66,7 +66,7 @@ fn calling(calls: [&str; 2]) -> Command {
     Command::Script(script(&calls.map(|it| format!("redis.call('{it}')")).join(" ")))
 }
 
-fn delivered(reply: Reply<Entry>) -> Vec<Entry> {
+pub(crate) fn delivered(reply: Reply<Entry>) -> Vec<Entry> {
     match reply {
         Reply::Streams(mut streams) => streams.remove(0).1,
         Reply::Nil => Vec::new(),
@@ -287,6 +287,23 @@ fn while_memory_or_disk_is_full_jobs_end_and_their_outcomes_replace_the_oldest()
         "[unknown, unknown, done, done, done (dropped)]"
     );
     assert_eq!(shard.state.obstacles(&shard, NOW)[0].kind, ObstacleKind::OutcomesDropped);
+}
+
+#[test]
+fn a_small_queue_keeps_its_outcomes_for_as_long_as_it_takes_appends() {
+    let mut shard = shard("ackwait 60000");
+    run(&mut shard, Low, "ensure small g 0 keepoutcomes 60000");
+    for ms in 1..=3 {
+        for line in [
+            format!("xadd small {ms} f v"),
+            "fetch small g ann 1".into(),
+            format!("xack small g {ms}"),
+        ] {
+            assert_ne!(run(&mut shard, HalfReserve, &line), REFUSED);
+        }
+    }
+    let Request::Query(query) = Words::new("xstate small g 1 2 3").request() else { panic!() };
+    assert_eq!(shown(&shard.answer(NOW, &query)), "[done, done, done]");
 }
 
 #[test]

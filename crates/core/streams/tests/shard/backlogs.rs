@@ -7,6 +7,9 @@
 
 use std::hint::black_box;
 
+mod cases;
+mod memory;
+mod queue;
 mod states;
 
 use base::{EntryId, NodeId};

@@ -187,6 +187,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_trimmed.txt", samples::rules_15::state_with_trim());
     check_checkpoint("checkpoint_jobs.txt", samples::rules_17::state());
     check_checkpoint("checkpoint_reopened.txt", samples::rules_18::state());
+    check_checkpoint("checkpoint_archivable.txt", samples::rules_18::state_with_long_result());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

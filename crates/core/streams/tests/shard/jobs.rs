@@ -229,3 +229,33 @@ fn each_group_whose_unread_jobs_hold_any_limit_back_is_named() {
         assert_eq!(Vec::from_iter(named.into_iter().map(|it| it.group)), ["g", "plain"], "{limit}");
     }
 }
+
+#[test]
+fn long_results_are_in_parts_that_may_be_archived_and_older_ones_stay_readable() {
+    let result = |ms: u64| JobResult::of(format!("{ms:0200}").into());
+    let archivable = |shard: &Stored| {
+        Vec::from_iter(shard.parts.keys().filter_map(|it| Some(streams::text_of_part(it)?.1)))
+    };
+    let mut shard = Stored::under(Rules::V17);
+    shard.apply(NOW, &command("ensure s g 0 keepoutcomes 1000"));
+    let finish = |shard: &mut Stored, ms: u64| {
+        shard.apply(NOW, &command(&format!("xadd s {ms} k v")));
+        read(shard, 1);
+        complete(shard, NOW, ms, &result(ms));
+    };
+    finish(&mut shard, 1);
+    let mut shard = shard.upgraded();
+    finish(&mut shard, 2);
+    shard.reload();
+    finish(&mut shard, 3);
+    let mut shard = restore(&mut shard, Rules::NEWEST).unwrap();
+    finish(&mut shard, 4);
+    shard.reload();
+    assert_eq!(archivable(&shard), [0, 1, 2]);
+    let all = Vec::from_iter((1..=4).map(|ms| format!("done {ms:0200}")));
+    assert_eq!(states(&shard, NOW, "1 2 3 4"), format!("[{}]", all.join(", ")));
+
+    run_upkeep(&mut shard, Stamp { now_ms: 5000 });
+    shard.evict();
+    assert_eq!(archivable(&shard), [0; 0]);
+}

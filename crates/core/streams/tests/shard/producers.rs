@@ -33,8 +33,11 @@ fn a_request_that_is_remembered_under_a_former_name_is_not_added_again() {
 fn a_request_id_with_other_fields_is_refused_if_both_requests_have_a_hash() {
     let add = |value: &str, format| {
         let fields = Texts::of(["f", value]);
-        let producer =
-            Producer::new("p".into(), "1".into()).comparing(std::slice::from_ref(&fields), format);
+        let producer = Producer::new("p".into(), "1".into()).comparing(
+            std::slice::from_ref(&fields),
+            false,
+            format,
+        );
         Command::Add(Add { key: "s".into(), fields, producer: Some(producer), ..Add::default() })
     };
     let first_id = EntryId::new(NOW.now_ms, 0);

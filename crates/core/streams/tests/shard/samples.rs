@@ -560,6 +560,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         rules_17::batch(),
         rules_17::batch_with_rules(),
         rules_18::batch(),
+        rules_18::batch_with_restriction(),
     ]
 }
 

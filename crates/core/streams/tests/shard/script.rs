@@ -27,6 +27,7 @@ use streams::reply::{
 use streams::string::{Condition, Expiry, SetReply, StringCommand};
 use streams::{ShardSettings, ValueLimits};
 
+#[derive(Clone)]
 pub(crate) enum Request {
     Command(Command),
     Query(Query),

@@ -40,6 +40,21 @@ fn add(key: Bytes) -> Command {
 }
 
 #[test]
+fn the_keys_that_depart_count_against_the_limit_of_a_node_only_once() {
+    let mut state = new_state();
+    for key in [STAYS, DEPARTS] {
+        let line = format!("mset {} {}", key.escape_ascii(), "x".repeat(100_000));
+        apply(&mut state, crate::script::command(&line));
+    }
+    let before = state.held_bytes();
+    split(&mut state, 1, &[BEGIN, SplitStep::Cut]);
+    state.checkpoint();
+    state.release();
+    let after = state.held_bytes() + state.fork().unwrap().held_bytes();
+    assert!(after.abs_diff(before) < 10_000, "{before} bytes, then {after}");
+}
+
+#[test]
 fn from_the_cut_on_a_shard_refuses_the_keys_that_it_no_longer_owns() {
     let mut state = new_state();
     split(&mut state, 1, &[BEGIN]);

@@ -23,10 +23,14 @@ use requests::{Encoded, Request, Requests};
 const NOW: Stamp = Stamp { now_ms: 1 };
 
 pub(crate) const TINY: Budgets = Budgets {
+    repeated_items: 10,
     read_bytes: 3000,
     read_entries: 20,
     transaction_reply_bytes: 3000,
     copy_bytes: 5000,
+    // This limit puts dead letters off, and refuses nothing that these requests do.
+    letters_bytes: u64::MAX,
+    deletion_pages: 1,
     script: Cost { steps: 700, bytes: 6000 },
     script_reply_bytes: 5000,
     scripts_bytes: 12_000,

@@ -7,6 +7,7 @@ use base::NodeId;
 use resp::Value;
 use shard_api::Shards;
 use shard_api::client_memory::SMALL_BYTES;
+use streams::limits::RESULT_BYTES_MAX;
 use tokio::time::sleep;
 
 use super::scenario_with;
@@ -122,17 +123,55 @@ const CASES: &[(&[&str], &[&str])] = &[
     ),
 ];
 
-/// The commands that return no stored data: a status, a few numbers, or a number or an id for each argument.
-/// The state of a job has at most one result, which is too small to need a reservation.
-const WITHOUT_DATA: &str = "append copy dbsize decr decrby del delex digest exists expire expireat expiretime flushall \
-    flushdb hdel hexists hincrby hincrbyfloat hlen hmset hset hsetnx hstrlen incr incrby llen lpush lpushx lrem lset \
-    ltrim memory|usage mset msetex msetnx object|encoding object|freq object|idletime object|refcount persist pexpire \
-    pexpireat pexpiretime psetex pttl rename renamenx rpush rpushx sadd scard setex setnx sismember smismember srem \
-    strlen touch ttl type unlink xack xackdel xadd xaddall xaddmulti xcfgset xdel xdelex xextend xgroup|create \
-    xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|getpolicy xgroup|pause xgroup|redrive xgroup|resume \
-    xgroup|setid xgroup|setpolicy xlen xnack xschedule xsetid xtrim xunschedule zadd zcard zcount zincrby zlexcount \
-    zmscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrank zscore \
-    xgroup|cancel xgroup|complete xgroup|state";
+/// Requests that store large data, and requests whose replies are short all the same: a status, a few numbers, or a
+/// number or an id for each argument. The state of a job has at most one result, which needs no reservation.
+const SHORT_CASES: &[(&[&str], &str)] = &[
+    (
+        &["SET k LARGE"],
+        "APPEND k v; COPY k {k}2; DBSIZE; DECR n; DECRBY n 1; DEL k; DELEX k; DIGEST k; EXISTS k; EXPIRE k 9; \
+         EXPIREAT k 9; EXPIRETIME k; FLUSHALL; FLUSHDB; INCR n; INCRBY n 1; MEMORY USAGE k; MSET k v; MSETEX 1 k v; \
+         MSETNX k v; OBJECT ENCODING k; OBJECT FREQ none; OBJECT IDLETIME k; OBJECT REFCOUNT k; PERSIST k; PEXPIRE k 9; \
+         PEXPIREAT k 9; PEXPIRETIME k; PSETEX k 9 v; PTTL k; RENAME k {k}2; RENAMENX k {k}2; SETEX k 9 v; SETNX k v; \
+         STRLEN k; TOUCH k; TTL k; TYPE k; UNLINK k",
+    ),
+    (
+        &["HSET k LARGE v f LARGE"],
+        "HDEL k f; HEXISTS k f; HINCRBY k n 1; HINCRBYFLOAT k n 1; HLEN k; HMSET k f v; HSET k f v; HSETNX k f v; \
+         HSTRLEN k f",
+    ),
+    (
+        &["RPUSH k LARGE"],
+        "LLEN k; LPUSH k v; LPUSHX k v; LREM k 0 LARGE; LSET k 0 v; LTRIM k 1 1; RPUSH k v; RPUSHX k v",
+    ),
+    (
+        &["SADD k LARGE"],
+        "SADD k LARGE; SCARD k; SISMEMBER k LARGE; SMISMEMBER k LARGE; SREM k LARGE",
+    ),
+    (
+        &["ZADD k 0 LARGE"],
+        "ZADD k 1 LARGE; ZCARD k; ZCOUNT k 0 0; ZINCRBY k 1 LARGE; ZLEXCOUNT k - +; ZMSCORE k LARGE; \
+         ZRANGESTORE {k}2 k 0 -1; ZRANK k LARGE; ZREM k LARGE; ZREMRANGEBYLEX k - +; ZREMRANGEBYRANK k 0 -1; \
+         ZREMRANGEBYSCORE k 0 0; ZREVRANK k LARGE; ZSCORE k LARGE",
+    ),
+    (
+        &[
+            "XADD k 1 f LARGE",
+            "XADD k 2 f LARGE",
+            "XSCHEDULE k IN 86400000 name n f LARGE",
+            "XGROUP CREATE k g 0",
+            "XGROUP SETPOLICY k g DEADLETTER {k}dead KEEPOUTCOMES 60000",
+            "XREADGROUP GROUP g LARGE STREAMS k >",
+            "XGROUP COMPLETE k g 2 RESULT",
+        ],
+        "XACK k g 1; XACKDEL k g IDS 1 1; XADD k * f LARGE; XADDALL k FIELDS 1 f LARGE; \
+         XADDMULTI 1 k TO k FIELDS 1 f LARGE; XCFGSET k IDMP-MAXSIZE 9; XDEL k 1; XDELEX k IDS 1 1; \
+         XEXTEND k g LARGE IDS 1 1; XGROUP CREATE k LARGE 0; XGROUP CREATECONSUMER k g LARGE; \
+         XGROUP DELCONSUMER k g LARGE; XGROUP DESTROY k g; XGROUP GETPOLICY k g; XGROUP PAUSE k g; \
+         XGROUP REDRIVE {k}dead IDS 1 1; XGROUP RESUME k g; XGROUP SETID k g 0; XGROUP SETPOLICY k g; XLEN k; \
+         XNACK k g FATAL IDS 1 1; XSCHEDULE k IN 9 f LARGE; XSETID k 9; XTRIM k MAXLEN 0; XUNSCHEDULE k n; \
+         XGROUP CANCEL k g 2; XGROUP COMPLETE k g 1 RESULT; XGROUP STATE k g 2",
+    ),
+];
 
 /// The commands among the cases that no script may call.
 const NOT_IN_SCRIPTS: &str =
@@ -141,7 +180,8 @@ const NOT_IN_SCRIPTS: &str =
 /// The name of a request's command, as `COMMAND` writes it.
 fn name_of(request: &str) -> String {
     let request = request.to_lowercase();
-    let has_subcommands = request.starts_with("xgroup") || request.starts_with("xinfo");
+    let has_subcommands =
+        ["xgroup", "xinfo", "object", "memory"].iter().any(|it| request.starts_with(it));
     Vec::from_iter(request.split(' ').take(1 + usize::from(has_subcommands))).join("|")
 }
 
@@ -171,14 +211,19 @@ fn forms_of(request: &str) -> Vec<Vec<String>> {
     forms
 }
 
+fn with_large_values(request: &str) -> String {
+    request
+        .replace("LARGE", &"x".repeat(LARGE_BYTES))
+        .replace("RESULT", &"x".repeat(RESULT_BYTES_MAX))
+}
+
 async fn store(cluster: &Cluster, node: NodeId, requests: &[&str]) {
     let is_repeated = requests.iter().any(|it| it.contains("NAME") || it.contains("NUMBER"));
-    let large = "x".repeat(LARGE_BYTES);
     let mut lines = vec!["FLUSHALL".to_owned()];
     for number in 1..=if is_repeated { NAMES } else { 1 } {
         let fill = |request: &&str| {
             let named = request.replace("NAME", &format!("{number:0250}"));
-            named.replace("NUMBER", &number.to_string()).replace("LARGE", &large)
+            with_large_values(&named.replace("NUMBER", &number.to_string()))
         };
         lines.extend(requests.iter().map(fill));
     }
@@ -215,13 +260,43 @@ async fn check(cluster: &Cluster, storing: &[&str], form: &[String], node: NodeI
 }
 
 #[test]
-fn each_command_has_a_case_or_returns_no_data() {
+fn each_command_has_a_case() {
     scenario_with(with_node_without_shard, async |cluster| {
         let requests = CASES.iter().flat_map(|(_, requests)| *requests);
-        let names = requests.map(|it| name_of(it)).chain(WITHOUT_DATA.split(' ').map(String::from));
-        let known = BTreeSet::from_iter(names);
+        let short = SHORT_CASES.iter().flat_map(|(_, requests)| requests.split("; "));
+        let known = BTreeSet::from_iter(requests.copied().chain(short).map(name_of));
         let table = data_commands(&cluster.ask(NodeId(1), &["COMMAND INFO"]).await[0]);
         assert_eq!(Vec::from_iter(table.symmetric_difference(&known)), [""; 0]);
+    });
+}
+
+#[test]
+fn the_replies_of_the_short_cases_need_no_reservation() {
+    scenario_with(with_node_without_shard, async |cluster| {
+        for (storing, requests) in SHORT_CASES {
+            for request in requests.split("; ") {
+                store(cluster, NodeId(1), storing).await;
+                let replies = cluster.ask(NodeId(1), &[with_large_values(request)]).await;
+                assert!(replies[0].as_error().is_none(), "{request}: {}", replies[0]);
+                assert!(bytes_of(&replies) <= SMALL_BYTES, "{request}");
+            }
+        }
+    });
+}
+
+/// One result is short, but a transaction may ask for any number of them.
+#[test]
+fn no_transaction_sends_many_results_without_their_reservation() {
+    scenario_with(with_node_without_shard, async |cluster| {
+        let [leader, _, outsider] = cluster.roles().await;
+        let (storing, _) = SHORT_CASES[SHORT_CASES.len() - 1];
+        for request in ["XGROUP CANCEL k g 2", "XGROUP STATE k g 2"] {
+            let form = ["MULTI"].into_iter().chain([request; 10]).chain(["EXEC"]);
+            let form = Vec::from_iter(form.map(str::to_owned));
+            for (node, full) in [(leader, leader), (outsider, outsider), (outsider, leader)] {
+                check(cluster, storing, &form, node, full).await;
+            }
+        }
     });
 }
 

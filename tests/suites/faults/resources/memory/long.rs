@@ -1,6 +1,7 @@
 //! Fills each kind of state on three nodes with 512 MiB. The kernel's record of each node's peak shows whether a
 //! container with that limit would have killed it.
 
+mod queues;
 mod readers;
 mod unknown_sizes;
 

@@ -68,14 +68,14 @@ impl Producer {
         }
     }
 
-    /// Makes the request fail if the stream remembers its id with other entries than these. A cluster with an older
-    /// format compares nothing.
+    /// Makes the request fail if the stream remembers its id with other entries than these, unless the client has asked that
+    /// the first request wins. Numbered ids are a library's own, which never gives one to two requests. A cluster with an
+    /// older format compares nothing.
     #[must_use]
-    pub fn comparing(self, entries: &[Texts], format: Format) -> Self {
-        Self {
-            content: format.has(Feature::ComparedRequests).then(|| ContentHash::of(entries)),
-            ..self
-        }
+    pub fn comparing(self, entries: &[Texts], first_wins: bool, format: Format) -> Self {
+        let compares =
+            !first_wins && self.answered.is_none() && format.has(Feature::ComparedRequests);
+        Self { content: compares.then(|| ContentHash::of(entries)), ..self }
     }
 
     /// The id as a number, if it is one. An atomic append puts a zero byte and its size behind the id.

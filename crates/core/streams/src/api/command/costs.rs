@@ -1,19 +1,20 @@
 //! What a command reads, adds and costs, as its row describes it without a state. The folder `machine` turns each
 //! description into figures. Only [`Reads`] and [`Visits`] are mere hints: the others decide what `apply` does, so they
-//! never change for a released command without a [`Behaviour`](crate::Behaviour).
+//! never change for a released command without a [`Behaviour`](crate::Behaviour). A wrong [`Returns`], [`Adds`] or
+//! [`Visits`] can end a node, so these have no default. `tests/shard/backlogs` measures each row.
 
 use base::EntryId;
 use bytes::Bytes;
 
-use super::{Appends, CollectionCommand, DeliveryCommand, Step, Trim};
+use super::{Appends, CollectionCommand, DeliveryCommand, Nack, Step, Trim};
 use crate::api::delivery::{Action, Token};
 use crate::api::key::ExpireTime;
-use crate::api::policy::{RedriveRange, Retention};
+use crate::api::policy::{Policy, PolicyPatch, RedriveRange, Retention};
 use crate::api::restore::Piece;
 use crate::api::scripting::Script;
 use crate::api::string::StringCommand;
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(crate) struct Costs<'a> {
     pub(crate) reads: Reads<'a>,
     pub(crate) adds: Adds<'a>,
@@ -21,14 +22,15 @@ pub(crate) struct Costs<'a> {
     pub(crate) steps: CallSteps<'a>,
     pub(crate) returns: Returns<'a>,
     pub(crate) visits: Visits<'a>,
+    /// The entries of its first key that the command may delete.
+    pub(crate) deletes: &'a [EntryId],
     /// Whether the entries that earlier steps of a transaction have read are sure to outlast the command.
     pub(crate) keeps_entries: bool,
 }
 
 /// The sealed blocks that a command reads. Unless it names others, they are those of its first key.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(crate) enum Reads<'a> {
-    #[default]
     Nothing,
     Entries(&'a [EntryId]),
     AllBlocks,
@@ -59,26 +61,53 @@ pub(crate) enum Reads<'a> {
     Unknown,
 }
 
-/// What a command adds to the memory of its shard.
-#[derive(Clone, Copy, Default)]
+/// What a command adds to the memory of its shard. A group is one of the command's first key.
+#[derive(Clone, Copy)]
 pub(crate) enum Adds<'a> {
-    #[default]
     Nothing,
     /// About as much as the command carries.
     Arguments,
+    /// Appends that are checked one by one.
+    Appends,
+    /// What the command carries, in rewritten pages of the timetable.
+    Scheduled,
     DueEntries,
-    Redriven,
+    /// Up to so many dead letters become pending.
+    Redriven(usize),
+    /// Up to so many jobs end, and a group with KEEPOUTCOMES records that.
+    Outcomes(&'a Bytes, usize),
+    /// Outcomes, reasons and dead letters.
+    Settled(&'a Bytes, &'a [(Token, Action)]),
+    /// Reasons and dead letters, and with FORCE pending entries.
+    Released(&'a Nack),
+    /// Up to so many dead letters, and the keys that the group has yet to read.
+    Upkeep(&'a Bytes, usize),
+    /// Rewritten pages of the timetable, for so many scheduled entries or outcomes that are removed.
+    Pages(usize),
+    /// So many pending entries move within the indexes of their group.
+    Moves(usize),
+    /// The list of the elements that are removed, while the command runs.
+    Removal(&'a CollectionCommand),
     Group {
         key: &'a Bytes,
         group: &'a Bytes,
     },
     Consumer(Member<'a>),
     Delivered(&'a DeliveryCommand),
-    /// A policy, a pause or a retention can keep a stream in memory.
-    Policy(&'a Bytes),
+    /// A policy, a pause or a retention can keep a stream in memory. New ORDERBY, FAIRBY or PRIORITYBY fields also sort
+    /// all unfinished jobs into new queues.
+    Policy {
+        key: &'a Bytes,
+        group: &'a Bytes,
+        change: PolicyChange<'a>,
+    },
+    Pause(&'a Bytes),
     Retention(&'a Bytes),
-    /// A group remembers a cancelled job until it has passed it.
-    Cancelled(&'a Bytes),
+    /// A group remembers a cancelled job until it has passed it, and may record its outcome.
+    Cancelled {
+        key: &'a Bytes,
+        group: &'a Bytes,
+    },
     Strings(&'a StringCommand),
     Elements(&'a Bytes, &'a CollectionCommand),
     /// Elements that are in memory already, under another key.
@@ -90,10 +119,15 @@ pub(crate) enum Adds<'a> {
     Piece(&'a Piece),
 }
 
+#[derive(Clone, Copy)]
+pub(crate) enum PolicyChange<'a> {
+    Replace(&'a Policy),
+    Patch(&'a PolicyPatch),
+}
+
 /// The items that a command counts against the budget of its log entry. Its events count, too, unless noted.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(crate) enum Work<'a> {
-    #[default]
     Constant,
     /// Not even its events: whether a joined append is applied alone depends on what the replica has evicted.
     Append,
@@ -111,16 +145,12 @@ pub(crate) enum Work<'a> {
 }
 
 /// What a script pays for a command, beyond an ordinary call.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(crate) enum CallSteps<'a> {
-    #[default]
     Nothing,
     Changes(usize),
     Timetable,
-    Blocked {
-        key: &'a Bytes,
-        group: &'a Bytes,
-    },
+    Blocked { key: &'a Bytes, group: &'a Bytes },
     Trim(&'a Bytes, &'a Trim),
     Delivered(&'a DeliveryCommand),
     Elements(&'a CollectionCommand),
@@ -128,10 +158,12 @@ pub(crate) enum CallSteps<'a> {
 }
 
 /// The data that a command returns or copies.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(crate) enum Returns<'a> {
-    #[default]
+    /// A status, a few numbers, or a number or an id for each argument.
     Little,
+    /// The state of a job, with its result or reason.
+    JobState,
     Delivered(&'a DeliveryCommand),
     Elements(&'a CollectionCommand),
     Strings,
@@ -141,11 +173,25 @@ pub(crate) enum Returns<'a> {
     Script(&'a Script),
 }
 
+impl Returns<'_> {
+    /// Whether the reply may contain entries, elements, a result or a whole string, and so may be large.
+    pub(crate) fn has_data(self) -> bool {
+        match self {
+            Self::Little | Self::WholeKey(_) => false,
+            Self::Elements(command) => command.returns_elements(),
+            Self::JobState
+            | Self::Delivered(_)
+            | Self::Strings
+            | Self::Steps(_)
+            | Self::Script(_) => true,
+        }
+    }
+}
+
 /// The keys whose groups a command may walk through, however large they are. Followers wait longer for a leader
 /// that applies such a command.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(crate) enum Visits<'a> {
-    #[default]
     Nothing,
     OwnKeys,
     OwnKeysIfPast(&'a ExpireTime),

@@ -28,15 +28,27 @@ impl Command {
     /// appends: their demands belong to the individual steps, calls and appends.
     pub(crate) fn visit_demands<'a>(&'a self, mut visit: impl FnMut(Demand<'a>)) {
         match self.costs().adds {
-            Adds::Nothing | Adds::MovedElements(_) => {}
+            Adds::Released(nack) if nack.force => visit(Demand::Data(&nack.key)),
+            Adds::Nothing
+            | Adds::Appends
+            | Adds::Outcomes(..)
+            | Adds::Settled(..)
+            | Adds::Released(_)
+            | Adds::Upkeep(..)
+            | Adds::Pages(_)
+            | Adds::Moves(_)
+            | Adds::Removal(_)
+            | Adds::MovedElements(_) => {}
             Adds::Arguments
+            | Adds::Scheduled
             | Adds::DueEntries
-            | Adds::Redriven
+            | Adds::Redriven(_)
             | Adds::Strings(_)
             | Adds::Piece(_) => self.keys().map(Demand::Data).for_each(visit),
-            Adds::Policy(key)
+            Adds::Policy { key, .. }
+            | Adds::Pause(key)
             | Adds::Retention(key)
-            | Adds::Cancelled(key)
+            | Adds::Cancelled { key, .. }
             | Adds::Elements(key, _)
             | Adds::Copy { to: key, .. } => visit(Demand::Data(key)),
             Adds::Group { key, group } => visit(Demand::Group { key, group }),

@@ -1,7 +1,7 @@
 //! The costs that older rules give to commands.
 
 use super::Command;
-use super::costs::{CallSteps, Costs, Work};
+use super::costs::{CallSteps, Costs, Returns, Work};
 use crate::api::rules::{Behaviour, Rules};
 
 impl Command {
@@ -18,11 +18,13 @@ impl Command {
                 ..self.costs()
             };
         }
-        if matches!(self, Self::Settlement(super::SettlementCommand::Cancel { .. }))
-            && !rules.has(Behaviour::CancelledMeansEnded)
-        {
-            return Costs { keeps_entries: true, ..self.costs() };
+        let mut costs = self.costs();
+        if matches!(self, Self::Settlement(super::SettlementCommand::Cancel { .. })) {
+            costs.keeps_entries = !rules.has(Behaviour::CancelledMeansEnded);
+            if !rules.has(Behaviour::MeasuredReplies) {
+                costs.returns = Returns::Little;
+            }
         }
-        self.costs()
+        costs
     }
 }

@@ -63,7 +63,6 @@ pub(super) struct Properties<'a> {
     keys: Keys<'a>,
     needs_disk_space: bool,
     needs_streams: bool,
-    returns_data: bool,
     role: Role,
     routing: Routing,
     reach: Reach<'a>,
@@ -75,31 +74,57 @@ pub(super) struct Properties<'a> {
     costs: Costs<'a>,
 }
 
-/// A command that is allowed while disk space is low: it frees space, or workers need it to finish
-/// their entries. Unless its row says more, it works on streams of one shard, affects only its keys,
-/// creates nothing, reads no block, takes constant time, and has a short reply.
-pub(super) fn changes(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
-    Properties {
-        feature,
-        keys,
-        needs_disk_space: false,
-        needs_streams: true,
-        returns_data: false,
-        role: Role::Other,
-        routing: Routing::OneShard,
-        reach: Reach::OwnKeys,
-        new_entries: &[],
-        new_names: [None, None],
-        bytes: 0,
-        list: None,
-        costs: Costs::default(),
-    }
+/// The beginning of a row. It becomes one when it has said what its command returns, adds and visits.
+pub(super) struct Draft<'a> {
+    feature: Feature,
+    keys: Keys<'a>,
+    needs_disk_space: bool,
 }
 
-/// The properties of a command that is refused while disk space is low. The other properties have the defaults
-/// of [`changes`].
-pub(super) fn grows(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
-    changes(feature, keys).growing_if(true).adding(Adds::Arguments)
+/// A command that is allowed while disk space is low: it frees space, or workers need it to finish their entries.
+pub(super) fn changes(feature: Feature, keys: Keys<'_>) -> Draft<'_> {
+    Draft { feature, keys, needs_disk_space: false }
+}
+
+/// A command that is refused while disk space is low.
+pub(super) fn grows(feature: Feature, keys: Keys<'_>) -> Draft<'_> {
+    Draft { feature, keys, needs_disk_space: true }
+}
+
+impl<'a> Draft<'a> {
+    /// Unless the row says more, its command works on streams of one shard, affects only its keys, creates no name,
+    /// and reads no block.
+    pub(super) fn costing(
+        self,
+        returns: Returns<'a>,
+        adds: Adds<'a>,
+        visits: Visits<'a>,
+    ) -> Properties<'a> {
+        let Self { feature, keys, needs_disk_space } = self;
+        Properties {
+            feature,
+            keys,
+            needs_disk_space,
+            needs_streams: true,
+            role: Role::Other,
+            routing: Routing::OneShard,
+            reach: Reach::OwnKeys,
+            new_entries: &[],
+            new_names: [None, None],
+            bytes: 0,
+            list: None,
+            costs: Costs {
+                returns,
+                adds,
+                visits,
+                deletes: &[],
+                reads: Reads::Nothing,
+                work: Work::Constant,
+                steps: CallSteps::Nothing,
+                keeps_entries: false,
+            },
+        }
+    }
 }
 
 impl<'a> Properties<'a> {
@@ -110,14 +135,6 @@ impl<'a> Properties<'a> {
     /// Marks the command as one whose keys need not be streams.
     pub(super) fn on_any_type(self) -> Self {
         Self { needs_streams: false, ..self }
-    }
-
-    pub(super) fn returning_data(self) -> Self {
-        self.returning_data_if(true)
-    }
-
-    pub(super) fn returning_data_if(self, returns_data: bool) -> Self {
-        Self { returns_data, ..self }
     }
 
     pub(super) fn in_role(self, role: Role) -> Self {
@@ -169,11 +186,6 @@ impl<'a> Properties<'a> {
         self
     }
 
-    pub(super) fn adding(mut self, adds: Adds<'a>) -> Self {
-        self.costs.adds = adds;
-        self
-    }
-
     pub(super) fn working(mut self, work: Work<'a>) -> Self {
         self.costs.work = work;
         self
@@ -184,13 +196,8 @@ impl<'a> Properties<'a> {
         self
     }
 
-    pub(super) fn returning(mut self, returns: Returns<'a>) -> Self {
-        self.costs.returns = returns;
-        self
-    }
-
-    pub(super) fn visiting(mut self, visits: Visits<'a>) -> Self {
-        self.costs.visits = visits;
+    pub(super) fn deleting(mut self, ids: &'a [EntryId]) -> Self {
+        self.costs.deletes = ids;
         self
     }
 
@@ -205,7 +212,7 @@ impl<'a> Properties<'a> {
     }
 
     pub(super) fn trimming(self, key: &'a Bytes, trim: &'a Trim, reads: Reads<'a>) -> Self {
-        self.reading(reads).in_scripts(CallSteps::Trim(key, trim)).visiting(Visits::Trim(key, trim))
+        self.reading(reads).in_scripts(CallSteps::Trim(key, trim))
     }
 
     fn steps(&self) -> &'a [Step] {
@@ -266,9 +273,9 @@ impl Command {
             || properties.steps().iter().any(|step| step.effect() >= Effect::Grows)
     }
 
-    /// Whether the reply may contain entries, elements or a whole string, and so may be large.
+    /// Whether the reply may be large.
     pub fn returns_data(&self) -> bool {
-        self.properties().returns_data
+        self.costs().returns.has_data()
     }
 
     pub(crate) fn costs(&self) -> Costs<'_> {

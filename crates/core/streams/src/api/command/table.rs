@@ -34,39 +34,45 @@ impl Command {
             Self::Collection(command) => command.properties(),
             Self::Key(command) => command.properties(),
             Self::Shard(command) => command.properties(),
-            Self::String(command) => changes(command.feature(), Keys::OfStrings(command))
-                .growing_if(command.needs_disk_space())
-                .adding(if command.needs_disk_space() {
-                    Adds::Strings(command)
-                } else {
-                    Adds::Nothing
-                })
-                .in_scripts(CallSteps::Strings(command))
-                .returning(if command.returns_value() { Returns::Strings } else { Returns::Little })
-                .returning_data_if(command.returns_value())
-                .keeping_entries()
-                .on_any_type()
-                .routed(Routing::KeysTogether),
+            Self::String(command) => {
+                let returns =
+                    if command.returns_value() { Returns::Strings } else { Returns::Little };
+                let adds =
+                    if command.needs_disk_space() { Adds::Strings(command) } else { Adds::Nothing };
+                changes(command.feature(), Keys::OfStrings(command))
+                    .costing(returns, adds, Visits::Nothing)
+                    .growing_if(command.needs_disk_space())
+                    .in_scripts(CallSteps::Strings(command))
+                    .keeping_entries()
+                    .on_any_type()
+                    .routed(Routing::KeysTogether)
+            }
             // Its steps decide what else it needs, adds and costs.
             Self::Transaction(transaction) => {
                 changes(Feature::Streams, Keys::OfTransaction(transaction))
+                    .costing(Returns::Steps(&transaction.steps), Adds::Nothing, Visits::Nothing)
                     .reading(Reads::Steps(&transaction.steps))
-                    .returning(Returns::Steps(&transaction.steps))
-                    .returning_data()
                     .on_any_type()
             }
+            // Each of its calls is checked for what it adds.
             Self::Script(script) => changes(script.edition.feature(), Many(&script.keys))
+                .costing(Returns::Script(script), Adds::Nothing, Visits::Script(script))
                 .growing_if(script.effect >= Effect::Grows)
                 .in_role(if script.effect == Effect::Reads { Role::Other } else { Role::MayAppend })
                 .reading(Reads::Unknown)
-                .returning(Returns::Script(script))
-                .returning_data()
-                .visiting(Visits::Script(script))
                 .on_any_type()
                 .routed(Routing::KeysTogether)
                 .with_list(script),
-            Self::Void | Self::Misplaced => changes(Feature::Streams, Keys::None),
-            Self::Damaged => changes(Feature::WriteOffs, Keys::None),
+            Self::Void | Self::Misplaced => changes(Feature::Streams, Keys::None).costing(
+                Returns::Little,
+                Adds::Nothing,
+                Visits::Nothing,
+            ),
+            Self::Damaged => changes(Feature::WriteOffs, Keys::None).costing(
+                Returns::Little,
+                Adds::Nothing,
+                Visits::Nothing,
+            ),
         }
     }
 }

@@ -13,130 +13,139 @@ use crate::api::request_size::{List, OVERHEAD};
 use crate::api::string::StringAttribute;
 
 use super::Query;
-use super::reads::QueryReads::{self, Little};
+use super::reads::QueryReads::{self, Descriptions, Little};
 
 impl Query {
     #[expect(clippy::too_many_lines, reason = "a table with one row for each query")]
     fn properties(&self) -> Properties<'_> {
         match self {
             // Entries
-            Self::Length { key } => reads(Streams, One(key)).on_followers().in_stub().short(),
-            &Self::Range { ref key, start, end, count, reverse, trimmed_up_to } => {
-                reads(trimmed_up_to.map_or(Streams, |_| Feature::TrimmedIds), One(key))
-                    .on_followers()
-                    .of(match count {
-                        Some(0) => QueryReads::Nothing,
-                        _ => QueryReads::Range {
-                            key,
-                            start,
-                            end,
-                            count: count.unwrap_or(0),
-                            reverse,
-                        },
-                    })
+            Self::Length { key } => {
+                reads(Streams, One(key), Little).on_followers().in_stub().short()
             }
+            &Self::Range { ref key, start, end, count, reverse, trimmed_up_to } => reads(
+                trimmed_up_to.map_or(Streams, |_| Feature::TrimmedIds),
+                One(key),
+                match count {
+                    Some(0) => QueryReads::Nothing,
+                    _ => QueryReads::Range { key, start, end, count: count.unwrap_or(0), reverse },
+                },
+            )
+            .on_followers(),
             Self::RangeRest(rest) => {
-                reads(RulesV13, One(&rest.key)).on_followers().of(QueryReads::RestOfRange(rest))
+                reads(RulesV13, One(&rest.key), QueryReads::RestOfRange(rest)).on_followers()
             }
-            &Self::Read { count, limits, ref streams } => reads(Streams, Keys::OfRead(streams))
-                .on_followers()
-                .of(QueryReads::Streams { count, limits, streams }),
+            &Self::Read { count, limits, ref streams } => reads(
+                Streams,
+                Keys::OfRead(streams),
+                QueryReads::Streams { count, limits, streams },
+            )
+            .on_followers(),
             Self::LastIds { keys } => {
-                reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().of(Little)
+                reads(Streams, Many(keys), Little).on_any_type().on_followers().in_stub()
             }
             &Self::Scheduled { ref key, after, count } => {
-                reads(Schedules, One(key)).of(QueryReads::Scheduled { after, count })
+                reads(Schedules, One(key), QueryReads::Scheduled { after, count })
             }
-            Self::Stream { key } => {
-                reads(Streams, One(key)).on_followers().of(QueryReads::Ends(key))
-            }
+            Self::Stream { key } => reads(Streams, One(key), QueryReads::Ends(key)).on_followers(),
             Self::StreamFull { key, count } => {
-                reads(Streams, One(key)).of(QueryReads::EntriesAndGroups { key, count: *count })
+                reads(Streams, One(key), QueryReads::EntriesAndGroups { key, count: *count })
             }
 
             // Groups
             Self::Groups { key } => {
-                reads(Streams, One(key)).on_followers().of(QueryReads::Groups { page: None })
+                reads(Streams, One(key), QueryReads::Groups { page: None }).on_followers()
             }
-            Self::GroupPage { key, from, count } => reads(Tokens, One(key))
-                .with(from)
-                .of(QueryReads::Groups { page: Some((from, *count)) }),
-            Self::Consumers { key, group } => reads(Streams, One(key)).with(group),
-            Self::Policy { key, group } => reads(Policies, One(key)).with(group),
+            Self::GroupPage { key, from, count } => {
+                reads(Tokens, One(key), QueryReads::Groups { page: Some((from, *count)) })
+                    .with(from)
+            }
+            Self::Consumers { key, group } => reads(Streams, One(key), Descriptions).with(group),
+            Self::Policy { key, group } => reads(Policies, One(key), Descriptions).with(group),
             &Self::Holds { ref key, ref group, keys_max, lists_largest } => {
                 let feature = if lists_largest { Feature::RulesV14 } else { Controls };
-                reads(feature, One(key)).with(group).of(QueryReads::Holds { group, keys_max })
+                reads(feature, One(key), QueryReads::Holds { group, keys_max }).with(group)
             }
             Self::Blocker { key, group, .. } => {
-                reads(Feature::Quotas, One(key)).with(group).of(Little)
+                reads(Feature::Quotas, One(key), Little).with(group)
             }
-            Self::Reasons { key, group, .. } => reads(Feature::Reasons, One(key)).with(group),
-            Self::Jobs { key, group, ids } => reads(Feature::Jobs, One(key))
-                .on_followers()
-                .with(group)
-                .with_list(ids)
-                .of(QueryReads::Jobs { group, ids }),
-            Self::Tokens { key, group, tokens } => reads(Feature::Jobs, One(key))
-                .on_followers()
-                .with(group)
-                .with_list(tokens)
-                .of(Little),
+            Self::Reasons { key, group, .. } => {
+                reads(Feature::Reasons, One(key), Descriptions).with(group)
+            }
+            Self::Jobs { key, group, ids } => {
+                reads(Feature::Jobs, One(key), QueryReads::Jobs { group, ids })
+                    .on_followers()
+                    .with(group)
+                    .with_list(ids)
+            }
+            Self::Tokens { key, group, tokens } => {
+                reads(Feature::Jobs, One(key), Little).on_followers().with(group).with_list(tokens)
+            }
             Self::OldestUnacknowledged { key, group } => {
-                reads(OldestEntries, One(key)).with(group).of(Little)
+                reads(OldestEntries, One(key), Little).with(group)
             }
             Self::PendingSummary { key, group } => {
-                reads(Streams, One(key)).on_followers().with(group)
+                reads(Streams, One(key), Descriptions).on_followers().with(group)
             }
-            Self::PendingRange { key, group, consumer, count, .. } => reads(Streams, One(key))
-                .on_followers()
-                .with(group)
-                .with(consumer.as_ref())
-                .of(QueryReads::Pending { key, group, count: *count }),
-            Self::PendingPage { key, group, .. } => reads(Console, One(key)).with(group),
-            Self::WouldDeliver(read) => reads(read.feature(), Keys::OfGroupRead(&read.streams))
-                .with(&read.group)
-                .with(&read.consumer)
-                .of(Little),
+            Self::PendingRange { key, group, consumer, count, .. } => {
+                reads(Streams, One(key), QueryReads::Pending { key, group, count: *count })
+                    .on_followers()
+                    .with(group)
+                    .with(consumer.as_ref())
+            }
+            Self::PendingPage { key, group, .. } => {
+                reads(Console, One(key), Descriptions).with(group)
+            }
+            Self::WouldDeliver(read) => {
+                reads(read.feature(), Keys::OfGroupRead(&read.streams), Little)
+                    .with(&read.group)
+                    .with(&read.consumer)
+            }
 
             // Keys of any type
-            Self::String { key, attribute } => reads(Strings, One(key))
-                .on_any_type()
-                .on_followers()
-                .of(QueryReads::Strings(*attribute)),
-            Self::Strings { keys } => reads(Strings, Many(keys))
-                .on_any_type()
-                .on_followers()
-                .of(QueryReads::Strings(StringAttribute::Value)),
+            Self::String { key, attribute } => {
+                reads(Strings, One(key), QueryReads::Strings(*attribute))
+                    .on_any_type()
+                    .on_followers()
+            }
+            Self::Strings { keys } => {
+                reads(Strings, Many(keys), QueryReads::Strings(StringAttribute::Value))
+                    .on_any_type()
+                    .on_followers()
+            }
             Self::Collection { key, of_type, reading } => {
-                reads(reading.feature(*of_type), One(key))
+                reads(reading.feature(*of_type), One(key), QueryReads::Elements(key, reading))
                     .on_any_type()
                     .on_followers()
                     .with_list(reading)
-                    .of(QueryReads::Elements(key, reading))
             }
-            Self::CombinedSets { keys, .. } => reads(Feature::FifthEdition, Many(keys))
-                .on_any_type()
-                .on_followers()
-                .of(QueryReads::Sets(keys)),
+            Self::CombinedSets { keys, .. } => {
+                reads(Feature::FifthEdition, Many(keys), QueryReads::Sets(keys))
+                    .on_any_type()
+                    .on_followers()
+            }
             Self::Exists { keys } => {
-                reads(Streams, Many(keys)).on_any_type().on_followers().in_stub().short()
+                reads(Streams, Many(keys), Little).on_any_type().on_followers().in_stub().short()
             }
-            Self::Type { key } => reads(Streams, One(key)).on_any_type().in_stub().short(),
-            Self::Lifetime { key, .. } => reads(Streams, One(key)).on_any_type().in_stub().short(),
-            Self::Object { key, .. } => reads(Streams, One(key)).on_any_type().of(Little),
+            Self::Type { key } => reads(Streams, One(key), Little).on_any_type().in_stub().short(),
+            Self::Lifetime { key, .. } => {
+                reads(Streams, One(key), Little).on_any_type().in_stub().short()
+            }
+            Self::Object { key, .. } => reads(Streams, One(key), Little).on_any_type(),
 
             // All keys of a shard
-            Self::KeysCount => reads(Streams, Keys::None).of(Little),
-            Self::KeysAhead { .. } => reads(RulesV13, Keys::None),
-            Self::KeyAt { .. } => reads(Streams, Keys::None),
+            Self::KeysCount => reads(Streams, Keys::None, Little),
+            Self::KeysAhead { .. } => reads(RulesV13, Keys::None, Descriptions),
+            Self::KeyAt { .. } => reads(Streams, Keys::None, Descriptions),
             Self::Keys { pattern } => {
-                reads(Streams, Keys::None).with(pattern).of(QueryReads::KeyNames)
+                reads(Streams, Keys::None, QueryReads::KeyNames).with(pattern)
             }
             Self::Scan { pattern, only, .. } => {
-                reads(only.map_or(Streams, KeyType::feature), Keys::None).with(pattern.as_ref())
+                reads(only.map_or(Streams, KeyType::feature), Keys::None, Descriptions)
+                    .with(pattern.as_ref())
             }
             Self::StreamPage { prefix, from, .. } => {
-                reads(Tokens, Keys::None).with(prefix).with(from)
+                reads(Tokens, Keys::None, Descriptions).with(prefix).with(from)
             }
         }
     }
@@ -201,9 +210,9 @@ struct Properties<'a> {
     list: Option<&'a dyn List>,
 }
 
-/// The default properties of a query: its keys must be streams, the streams must be loaded, only the leader
-/// answers it, and its reply has an unknown size.
-fn reads(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
+/// The default properties of a query: its keys must be streams, the streams must be loaded, and only the leader
+/// answers it. What it reads has no default.
+fn reads<'a>(feature: Feature, keys: Keys<'a>, reads: QueryReads<'a>) -> Properties<'a> {
     Properties {
         feature,
         keys,
@@ -211,7 +220,7 @@ fn reads(feature: Feature, keys: Keys<'_>) -> Properties<'_> {
         is_for_followers: false,
         is_in_stub: false,
         returns_data: true,
-        reads: QueryReads::Descriptions,
+        reads,
         names_bytes: 0,
         list: None,
     }
@@ -231,11 +240,7 @@ impl<'a> Properties<'a> {
     }
 
     fn short(self) -> Self {
-        Self { returns_data: false, ..self.of(Little) }
-    }
-
-    fn of(self, reads: QueryReads<'a>) -> Self {
-        Self { reads, ..self }
+        Self { returns_data: false, ..self }
     }
 
     fn with_list(self, list: &'a dyn List) -> Self {

@@ -4,6 +4,9 @@
 //! With FAIRBY or PRIORITYBY the steps are swapped: every entry ahead becomes blocked, and then the keys take
 //! turns. In its turn a key delivers a retry, if it has one that is due.
 //!
+//! After a change of its fields, a group must read the keys of its unfinished jobs again, and delivers nothing new until it
+//! has. While memory is short, it reads only the first few keys, and delivers among those.
+//!
 //! Any group that has cancelled jobs ahead of it reads this way, too, and passes over them.
 
 use base::EntryId;
@@ -43,8 +46,12 @@ impl ReadingConsumer<'_> {
     ) -> Result<Vec<Delivered>, Fault> {
         let mut blocks = BlockBudget::of_streams(self.streams);
         let scans_max = (ORDER_SCAN_MAX / self.streams as u64).max(1);
-        let scans =
-            self.group.read_unknown_keys(self.stream, self.blocks, &mut blocks, scans_max)?;
+        let scans = if self.may_look_ahead {
+            self.group.read_unknown_keys(self.stream, self.blocks, &mut blocks, scans_max)?
+        } else {
+            let needed = self.group.needed_keys().into_iter().take(scans_max as usize);
+            self.group.read_keys(self.stream, self.blocks, &mut blocks, needed)?
+        };
         self.keys_read += scans as usize;
         let mut progress = OrderedRead {
             read,
@@ -54,7 +61,9 @@ impl ReadingConsumer<'_> {
             blocks,
         };
         if self.group.has_unknown_keys() {
-            // The group can't tell yet which keys are free.
+            if !self.may_look_ahead {
+                self.deliver_among_known_keys(&mut progress)?;
+            }
         } else if self.group.is_fair() {
             self.deliver_in_turns(&mut progress)?;
         } else {
@@ -63,8 +72,35 @@ impl ReadingConsumer<'_> {
                 self.read_ahead(&mut progress)?;
             }
         }
+        if let Some(id) = self.stopped_at() {
+            self.group.warn(ObstacleKind::LookAheadStopped, id, self.now_ms);
+        }
         self.budget.charge_blocks(progress.blocks.bytes);
         Ok(progress.delivered)
+    }
+
+    /// The entry at which the leader's restriction keeps the group from looking further.
+    fn stopped_at(&self) -> Option<EntryId> {
+        let last_id = self.group.meta.last_id;
+        let is_stopped = self.intake.blocked == 0
+            && self.group.has_keys()
+            && self.stream.last_live_id() > last_id;
+        self.group
+            .first_unknown_key()
+            .or(is_stopped.then_some(last_id))
+            .filter(|_| !self.may_look_ahead)
+    }
+
+    /// Delivers although the group doesn't know all keys. Any pending entry whose key is unknown may hold that of a
+    /// blocked one, so only retries are delivered beside it.
+    fn deliver_among_known_keys(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
+        if !self.group.knows_pending_keys() {
+            if progress.read.no_ack {
+                return Ok(());
+            }
+            self.intake.pending = 0;
+        }
+        self.deliver_ready(progress)
     }
 
     fn deliver_in_turns(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
@@ -104,7 +140,9 @@ impl ReadingConsumer<'_> {
                 self.retry_in_turn(progress, id, &pending)?;
                 continue;
             }
-            if self.new_entries_max(progress.read) == 0 {
+            // An earlier entry whose key is unknown may have the same one.
+            let may_overtake = self.group.first_unknown_key().is_some_and(|unknown| unknown < id);
+            if self.new_entries_max(progress.read) == 0 || may_overtake {
                 if !self.group.is_fair() {
                     break;
                 }

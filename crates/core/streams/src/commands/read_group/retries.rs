@@ -50,7 +50,9 @@ impl ReadingConsumer<'_> {
         let mut delivered = Vec::new();
         let mut yielded_count = 0;
         for (id, fate) in candidates {
-            if fate != Fate::GiveUp && self.group.needs_turn(rules, id) {
+            // A retry whose key may not be read would never get a turn.
+            let gets_turn = self.may_look_ahead || !self.group.has_unknown_key(id);
+            if fate != Fate::GiveUp && gets_turn && self.group.needs_turn(rules, id) {
                 continue;
             }
             let is_full = |yielded_count| delivered.len() as u64 + yielded_count >= entries_max;

@@ -102,6 +102,8 @@ pub(crate) struct Order {
     passed_over: BTreeSet<(u64, RetryTurn, EntryId)>,
     unknown: BTreeSet<EntryId>,
     blocked_count: u64,
+    /// How many of `unknown` are blocked.
+    unknown_blocked_count: usize,
     discipline: Discipline,
     /// With PRIORITYBY, the number of blocked entries whose level is known, by its rank.
     pub(crate) blocked_by_level: [u64; Level::ALL.len()],
@@ -232,12 +234,13 @@ impl Order {
         }
     }
 
-    pub(crate) fn unknown(&self) -> impl Iterator<Item = EntryId> {
+    pub(crate) fn unknown(&self) -> impl ExactSizeIterator<Item = EntryId> {
         self.unknown.iter().copied()
     }
 
-    pub(crate) fn first_unknown(&self) -> Option<EntryId> {
-        self.unknown.first().copied()
+    /// The number of entries that hold a key which is unknown.
+    pub(super) fn unknown_pending_count(&self) -> usize {
+        self.unknown.len() - self.unknown_blocked_count
     }
 
     /// Whether the key has pending or blocked entries, so that a further entry with this key has to
@@ -348,7 +351,10 @@ impl Order {
         self.has_seen_value = self.has_seen_value
             || of_key(key).is_some_and(|it| Some(it) != of_key(Key::of(Some(b""))));
         match (key, stage) {
-            (Key::Unknown, _) => drop(self.unknown.insert(id)),
+            (Key::Unknown, _) => {
+                self.unknown.insert(id);
+                self.unknown_blocked_count += usize::from(stage == Stage::Blocked);
+            }
             (Key::Missing, _) => drop(self.ready.insert(id)),
             (Key::Hash(hash), Stage::Pending) => self.change(hash, |it| it.pending.insert(id)),
             (Key::Hash(hash), Stage::Blocked) => self.change(hash, |it| it.blocked.insert(id)),
@@ -382,7 +388,7 @@ impl Order {
             let Some(key) = self.keys.remove(id) else { continue };
             self.blocked_count -= 1;
             match key {
-                Key::Unknown => drop(self.unknown.remove(id)),
+                Key::Unknown => self.unknown_blocked_count -= usize::from(self.unknown.remove(id)),
                 Key::Missing => drop(self.ready.remove(id)),
                 Key::Hash(hash) => with_keys.push((hash, *id)),
             }
@@ -400,7 +406,7 @@ impl Order {
         let Some(key) = self.keys.get(&id).copied() else { return false };
         self.blocked_count -= 1;
         match key {
-            Key::Unknown => {}
+            Key::Unknown => self.unknown_blocked_count -= 1,
             Key::Missing => {
                 self.keys.remove(&id);
                 self.ready.remove(&id);
@@ -434,7 +440,12 @@ impl Order {
         *self = Self { keys, turns: std::mem::take(&mut self.turns), ..Self::new(discipline) };
         self.blocked_count = self.keys.len() as u64;
         let blocked = self.keys.iter().map(|(id, _)| *id).collect();
-        if has_field { self.unknown = blocked } else { self.ready = blocked }
+        if has_field {
+            self.unknown = blocked
+        } else {
+            self.ready = blocked
+        }
+        self.unknown_blocked_count = self.unknown.len();
     }
 
     /// Adds pending entries that the order doesn't have, and whose keys have yet to be read.

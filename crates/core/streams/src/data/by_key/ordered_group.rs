@@ -12,18 +12,15 @@ use std::ops::RangeInclusive;
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::error::Fault;
 use crate::api::limits::ORDER_BLOCKED_MAX;
 use crate::api::priority::Level;
 
 use super::discipline::{Discipline, at_level};
 use super::order::{Key, Order, Stage};
-use crate::data::blocks::block::{Blocks, RawEntry};
+use crate::data::blocks::block::RawEntry;
 use crate::data::groups::claim_order::RetryTurn;
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::Pending;
-use crate::data::reading::budget::BlockBudget;
-use crate::data::stream::Stream;
 
 impl Group {
     /// The field of ORDERBY or FAIRBY.
@@ -100,12 +97,6 @@ impl Group {
     /// Whether the group may block one more entry.
     pub(crate) fn may_block(&self) -> bool {
         self.blocked_count() < ORDER_BLOCKED_MAX
-    }
-
-    /// Whether the key of any entry in the order has yet to be read from the stream. Until all are read,
-    /// the group can't tell which keys are free.
-    pub(crate) fn has_unknown_keys(&self) -> bool {
-        self.order.as_ref().is_some_and(|order| order.first_unknown().is_some())
     }
 
     /// Whether an entry is pending or blocked.
@@ -216,34 +207,6 @@ impl Group {
             self.order = Some(order);
         }
         self.order_pending_from(EntryId::MIN);
-    }
-
-    /// Reads up to `entries_max` unknown keys from the stream. Returns their number.
-    pub(crate) fn read_unknown_keys(
-        &mut self,
-        stream: &Stream,
-        blocks: &dyn Blocks,
-        budget: &mut BlockBudget,
-        entries_max: u64,
-    ) -> Result<u64, Fault> {
-        if !self.has_keys() {
-            return Ok(0);
-        }
-        let mut count = 0;
-        while count < entries_max
-            && let Some(id) = self.order_mut().first_unknown()
-        {
-            let key = match stream.locate(blocks, id)? {
-                Some(span) if !budget.admit(&span) => break,
-                Some(span) => stream.find_in(blocks, &span, id, |it| self.key_of(it))?,
-                None => None,
-            };
-            let stage = self.stage_of(id);
-            self.order_mut().remove(id, stage);
-            self.order_mut().insert(id, key.unwrap_or(Key::Missing), stage);
-            count += 1;
-        }
-        Ok(count)
     }
 
     /// Derives the queues from the keys of a checkpoint. Returns `false` if a key contradicts the

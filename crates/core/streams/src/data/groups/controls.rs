@@ -21,9 +21,11 @@ impl Group {
     /// proportional to the pending and blocked entries if ORDERBY, FAIRBY or PRIORITYBY changes, or if JITTER comes or
     /// goes.
     pub(crate) fn set_policy(&mut self, policy: Option<Arc<Policy>>) -> bool {
-        let fields = |group: &Self| [group.order_field().cloned(), group.priority_field().cloned()];
-        let fields_before = fields(self);
-        let was_fair = self.is_fair();
+        let none = Policy::default();
+        let reorders = !policy
+            .as_deref()
+            .unwrap_or(&none)
+            .has_same_keys(self.meta.policy.as_deref().unwrap_or(&none));
         let had_jitter = self.has_jitter();
         self.meta.change().policy = policy;
         if self.has_jitter() != had_jitter {
@@ -33,7 +35,6 @@ impl Group {
         if self.backlog_max().is_none() {
             self.meta.change().ahead_count = 0;
         }
-        let reorders = fields(self) != fields_before || self.is_fair() != was_fair;
         let discipline = self.discipline();
         if reorders {
             self.reorder();

@@ -150,6 +150,11 @@ impl<'a> Deadlines<'a> {
         if self.skips_delay(count) { 0 } else { self.policy.delay_ms(id, count.deliveries()) }
     }
 
+    /// Whether any pending entry has had its last allowed delivery.
+    pub(crate) fn has_last_deliveries(self) -> bool {
+        self.order.tiers().any(|tier| self.fate(tier.first.count) == Some(Fate::GiveUp))
+    }
+
     /// Whether an entry in this position has a deadline.
     fn falls_due(self, position: ClaimPosition) -> bool {
         position.kind == Kind::Released

@@ -60,8 +60,9 @@ impl Stream {
         }
     }
 
-    /// Lets the outcomes of a restored stream count on from the last seek of its groups. The backup has only the
-    /// sequence numbers of the outcomes that still existed.
+    /// Raises the next sequence number of a restored stream's outcomes to that of its groups' last seek. Otherwise that
+    /// seek would make new outcomes void: a restore derives the number from the outcomes that still exist, and those may
+    /// all be older than the seek.
     pub(crate) fn continue_behind_seeks(&mut self) {
         let seeks = self.groups.values().flat_map(|it| &it.meta.reopened).flat_map(|it| &it.0);
         if let Some(sequence @ 1..) = seeks.map(|it| it.sequence).max() {

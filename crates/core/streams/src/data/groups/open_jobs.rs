@@ -13,8 +13,9 @@ use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::stream::Stream;
 
-/// The most pending entries that a search passes because the stream no longer has them. It takes the next one for an
-/// open job. Retention then removes what lies before that one, and the next search begins there.
+/// The search for a group's first open job skips pending entries that the stream no longer has, but at most so many. It
+/// then treats the next pending entry as open. Retention removes what lies before that entry, so the next search gets
+/// further.
 const REMOVED_PENDING_MAX: usize = 1000;
 
 impl Stream {

@@ -19,6 +19,10 @@ impl Warnings {
         self.0.insert(kind, (id, now_ms));
     }
 
+    pub(crate) fn noted_ms(&self, kind: ObstacleKind) -> Option<u64> {
+        self.0.get(&kind).map(|(_, at_ms)| *at_ms)
+    }
+
     pub(crate) fn recent(&self, now_ms: u64) -> impl Iterator<Item = (ObstacleKind, EntryId)> {
         let recent =
             self.0.iter().filter(move |(_, (_, at_ms))| now_ms.abs_diff(*at_ms) < SHOWN_MS);

@@ -147,7 +147,8 @@ impl PagedMap {
         self.merge_around(parts, blocks, slot)
     }
 
-    /// Applies changes whose keys ascend, and writes each page once. Returns the items that were replaced or removed.
+    /// Applies changes whose keys ascend, and writes each page once. Returns copies of the items that were replaced or
+    /// removed, which keep no page in memory.
     pub(super) fn change_all(
         &mut self,
         parts: &mut Parts,
@@ -268,6 +269,7 @@ impl PagedMap {
         let part = parts.add(page::encode(self.kind, items));
         let summary = Summary { first: items[0].key.into(), count: items.len(), part };
         if let Some(old) = self.summaries.insert(slot, summary.clone()) {
+            parts.rewritten.push(old.part);
             self.unlist(parts, &old);
         }
         self.list(slot, summary);
@@ -322,7 +324,7 @@ fn merged<'a>(
     for &(key, value) in changes {
         items.extend(std::iter::from_fn(|| old.next_if(|item| item.key < key)));
         let replaced = old.next_if(|item| item.key == key);
-        former.extend(replaced.map(|item| (page.slice_ref(item.key), page.slice_ref(item.value))));
+        former.extend(replaced.map(|item| (item.key.to_vec().into(), item.value.to_vec().into())));
         items.extend(value.map(|value| Item { key, value }));
     }
     items.extend(old);

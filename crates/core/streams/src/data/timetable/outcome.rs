@@ -16,6 +16,7 @@ use super::parts::{PartRef, Parts};
 use crate::api::error::Fault;
 use crate::api::jobs::{End, JobResult};
 use crate::api::limits::OUTCOME_INLINE_BYTES_MAX;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::encoding::primitives::{Decoder, Put};
 
@@ -95,7 +96,7 @@ impl Age {
 
 impl Record {
     /// Adds a long text to `parts`.
-    pub(super) fn new(parts: &mut Parts, age: Age, end: &End) -> Self {
+    pub(super) fn new(parts: &mut Parts, rules: Rules, age: Age, end: &End) -> Self {
         let form = match end {
             End::Done(JobResult::None) => Form::Done,
             End::Done(JobResult::Value(_)) => Form::WithResult,
@@ -105,7 +106,14 @@ impl Record {
         };
         let text = match end.text().cloned().unwrap_or_default() {
             short if short.len() <= OUTCOME_INLINE_BYTES_MAX => Text::Inline(short),
-            long => Text::Apart(parts.add([&TEXT_HEADER, &long[..]].concat().into())),
+            long => {
+                let add = if rules.has(Behaviour::ArchivedTexts) {
+                    Parts::add_archivable
+                } else {
+                    Parts::add
+                };
+                Text::Apart(add(parts, [&TEXT_HEADER, &long[..]].concat().into()))
+            }
         };
         Self { age, form, text }
     }

@@ -11,6 +11,7 @@ use super::page::{self, Kind};
 use super::parts::{PartRef, Parts, damaged};
 use crate::api::error::Fault;
 use crate::api::jobs::End;
+use crate::api::rules::Rules;
 use crate::data::blocks::block::Blocks;
 use crate::data::heap::HeapBytes;
 
@@ -43,6 +44,18 @@ impl List {
 
     fn pages_count(&self) -> usize {
         self.by_job.summaries.len() + self.by_age.summaries.len()
+    }
+
+    fn record(
+        &self,
+        parts: &Parts,
+        blocks: &dyn Blocks,
+        number: ListNumber,
+        id: EntryId,
+    ) -> Result<Option<Record>, Fault> {
+        let key = job_key(number, id);
+        let value = self.by_job.get(parts, blocks, key.as_flattened())?;
+        value.map(|value| Record::decode(key.as_flattened(), value)).transpose()
     }
 
     /// Adds outcomes, which replace earlier ones of the same jobs.
@@ -131,7 +144,9 @@ pub(crate) struct Ended<'a> {
     pub(crate) list: ListNumber,
     pub(crate) keep_ms: u64,
     pub(crate) now_ms: u64,
-    pub(crate) ends: &'a BTreeMap<EntryId, End>,
+    pub(crate) rules: Rules,
+    /// In the order of their ids.
+    pub(crate) ends: &'a [(EntryId, End)],
     /// The most outcomes that the list may have afterwards.
     pub(crate) count_max: u64,
 }
@@ -184,6 +199,17 @@ impl Outcomes {
         )
     }
 
+    /// The part with the long text of a job's outcome. Reads the outcome's page.
+    pub(crate) fn text_of(
+        &self,
+        parts: &Parts,
+        blocks: &dyn Blocks,
+        number: ListNumber,
+        id: EntryId,
+    ) -> Option<PartRef> {
+        self.lists.get(&number)?.record(parts, blocks, number, id).ok()??.part()
+    }
+
     /// How and when a job has last ended, unless that outcome has expired.
     pub(crate) fn get(
         &self,
@@ -194,11 +220,7 @@ impl Outcomes {
         now_ms: u64,
     ) -> Result<Option<(End, Age)>, Fault> {
         let Some(list) = self.lists.get(&number) else { return Ok(None) };
-        let key = job_key(number, id);
-        let Some(value) = list.by_job.get(parts, blocks, key.as_flattened())? else {
-            return Ok(None);
-        };
-        let record = Record::decode(key.as_flattened(), value)?;
+        let Some(record) = list.record(parts, blocks, number, id)? else { return Ok(None) };
         if list.is_expired(record.age, now_ms) {
             return Ok(None);
         }
@@ -212,10 +234,15 @@ impl Outcomes {
         blocks: &dyn Blocks,
         ended: &Ended<'_>,
     ) -> Result<bool, Fault> {
-        let Ended { list: number, keep_ms, now_ms, ends, count_max } = *ended;
+        let Ended { list: number, keep_ms, now_ms, rules, ends, count_max } = *ended;
         let sequence = parts.number_next;
-        let record = |(&id, end)| {
-            Record::new(parts, Age { list: number, sequence, ended_ms: now_ms, id }, end)
+        let record = |(id, end): &(EntryId, End)| {
+            Record::new(
+                parts,
+                rules,
+                Age { list: number, sequence, ended_ms: now_ms, id: *id },
+                end,
+            )
         };
         let records = Vec::from_iter(ends.iter().map(record));
         self.change(number, |list| {

@@ -17,6 +17,10 @@ use crate::data::blocks::block::Blocks;
 use crate::data::heap::HeapBytes;
 use crate::encoding::primitives::{Decoder, Put};
 
+/// The number of the first *archivable* part. From format 18 on, the long texts of outcomes are numbered from here, without
+/// gaps. They leave in the order in which they came, as blocks do, so the archive can keep them.
+pub(crate) const FIRST_ARCHIVABLE: u64 = 1 << 63;
+
 /// A reference to a part of a timetable: its number, and the checksum and size of its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartRef {
@@ -28,6 +32,10 @@ pub(crate) struct PartRef {
 impl PartRef {
     pub(crate) fn of(number: u64, value: &[u8]) -> Self {
         Self { number, checksum: xxh3_64(value), bytes: value.len() }
+    }
+
+    pub(crate) fn is_archivable(self) -> bool {
+        self.number >= FIRST_ARCHIVABLE
     }
 
     pub(crate) fn put(self, to: &mut Vec<u8>) {
@@ -66,6 +74,10 @@ pub(crate) struct Unsaved {
 pub(crate) struct Parts {
     stream: StreamNumber,
     pub(crate) number_next: u64,
+    /// How many archivable parts there have been.
+    pub(crate) archivable_count: u64,
+    /// The pages that the present change has rewritten. Its command takes them, to charge for them.
+    pub(crate) rewritten: Vec<PartRef>,
     /// The size of all parts.
     pub(crate) bytes: u64,
     pub(crate) unsaved: Unsaved,
@@ -78,7 +90,16 @@ pub(crate) struct Parts {
 impl Parts {
     pub(super) fn new(stream: StreamNumber) -> Self {
         let unsaved = Unsaved::default();
-        Self { stream, number_next: 0, bytes: 0, unsaved, frozen: BTreeMap::new(), frozen_bytes: 0 }
+        Self {
+            stream,
+            number_next: 0,
+            archivable_count: 0,
+            rewritten: Vec::new(),
+            bytes: 0,
+            unsaved,
+            frozen: BTreeMap::new(),
+            frozen_bytes: 0,
+        }
     }
 
     pub(crate) fn key(&self, part: PartRef) -> TimetableKey {
@@ -102,8 +123,17 @@ impl Parts {
 
     /// Adds a part under the next number.
     pub(super) fn add(&mut self, value: Bytes) -> PartRef {
-        let part = PartRef::of(self.number_next, &value);
         self.number_next += 1;
+        self.add_as(self.number_next - 1, value)
+    }
+
+    pub(super) fn add_archivable(&mut self, value: Bytes) -> PartRef {
+        self.archivable_count += 1;
+        self.add_as(FIRST_ARCHIVABLE + self.archivable_count - 1, value)
+    }
+
+    fn add_as(&mut self, number: u64, value: Bytes) -> PartRef {
+        let part = PartRef::of(number, &value);
         self.bytes += value.len() as u64;
         self.unsaved.counters = true;
         self.hold(part.number, value);

@@ -21,6 +21,7 @@ use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 use crate::encoding::read_fields;
 
+use super::outcome;
 use super::page::{self, Kind, VERSION};
 use super::parts::PartRef;
 
@@ -172,10 +173,17 @@ pub(crate) fn decode_fields(part: &Bytes) -> Result<Texts, Fault> {
     })
 }
 
+fn names_archivable_text(page: &Bytes) -> bool {
+    let records =
+        page::items(page).map(|it| outcome::Record::decode(it.key, page.slice_ref(it.value)));
+    records.flatten().filter_map(|it| it.part()).any(PartRef::is_archivable)
+}
+
 /// The feature that a cluster must support to hold this part of a timetable.
 pub(crate) fn feature_of(part: &Bytes) -> Feature {
     match Kind::of(part) {
         Some(Kind::Entries) => {}
+        Some(Kind::Outcomes) if names_archivable_text(part) => return Feature::RulesV18,
         Some(Kind::Outcomes | Kind::Ages | Kind::Text) => return Feature::Jobs,
         Some(Kind::Names | Kind::Fields) | None => return Feature::Schedules,
     }

@@ -28,7 +28,7 @@ const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.tx
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
 const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 2] =
-    [("refusal", 242..=244, Feature::RulesV18), ("state of a job", 6..=6, Feature::RulesV18)];
+    [("refusal", 242..=247, Feature::RulesV18), ("state of a job", 6..=6, Feature::RulesV18)];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;

@@ -16,6 +16,7 @@ use crate::api::id::StreamNumber;
 use crate::api::limits::PIECE_BYTES;
 use crate::api::restore::Piece;
 use crate::data::part_key::{PartKey, TimetablePart, stream_prefix};
+use crate::data::timetable::parts::FIRST_ARCHIVABLE;
 use crate::data::timetable::record;
 
 /// Turns the parts of a checkpoint, given in the order of their keys, into the pieces of a backup.
@@ -119,6 +120,7 @@ pub(super) fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
             Feature::RulesV18
         }
         PartKey::CancelledChunk(..) | PartKey::CancelledRunChunk(..) => Feature::Jobs,
+        PartKey::Timetable(_, TimetablePart::Fetched(FIRST_ARCHIVABLE..)) => Feature::RulesV18,
         PartKey::Timetable(..) => record::feature_of(value),
         PartKey::Touched(_) => Feature::Defaults,
         PartKey::KeyChunk(..) => Feature::Controls,

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! timetable       1 | next part number | size of all parts | greatest seq | entries | names
+//!                 2 | the same | number of archivable parts, if there have been any
 //! summary chunk   1 | count | (slot | summary) ...
 //!   summary       first key | items | part number | its size | its checksum u64 LE
 //! ```
@@ -11,7 +12,7 @@ use bytes::Bytes;
 
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
-use crate::data::part_key::{PartKey, TimetablePart, timetable_parts_prefix};
+use crate::data::part_key::{PartKey, TimetablePart, timetable_parts_prefixes};
 use crate::data::stream::Stream;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::map::{PagedMap, Summary};
@@ -21,6 +22,7 @@ use crate::encoding::primitives::{Decoder, Put};
 use super::write::{CheckpointParts, Released};
 
 const VERSION: u8 = 1;
+const VERSION_ARCHIVABLE: u8 = 2;
 
 impl Stream {
     pub(super) fn checkpoint_timetable(&mut self, parts: &mut CheckpointParts) {
@@ -29,7 +31,7 @@ impl Stream {
         let key = |part| PartKey::Timetable(stream, part).encode();
         let mut unsaved = std::mem::take(&mut timetable.parts.unsaved);
         if unsaved.removes_all {
-            parts.dropped_prefixes.push(timetable_parts_prefix(stream));
+            parts.dropped_prefixes.extend(timetable_parts_prefixes(stream));
         }
         if unsaved.counters {
             parts.put.push((key(TimetablePart::Counters), put_counters(timetable)));
@@ -140,26 +142,33 @@ fn damaged(detail: &str) -> Fault {
 }
 
 fn put_counters(timetable: &Timetable) -> Bytes {
-    let mut to = vec![VERSION];
+    let has_archivable = timetable.parts.archivable_count > 0;
+    let mut to = vec![if has_archivable { VERSION_ARCHIVABLE } else { VERSION }];
     to.put_number(timetable.parts.number_next);
     to.put_number(timetable.parts.bytes);
     to.put_number(timetable.sequence_max);
     to.put_number(timetable.entries.len());
     to.put_number(timetable.names.len());
+    if has_archivable {
+        to.put_number(timetable.parts.archivable_count);
+    }
     Bytes::from(to)
 }
 
 fn read_counters(stream: StreamNumber, value: &Bytes) -> Result<TimetableLoader, Fault> {
-    Decoder::decode(value, "timetable", VERSION, |from| {
+    let has_archivable = value.starts_with(&[VERSION_ARCHIVABLE]);
+    let version = if has_archivable { VERSION_ARCHIVABLE } else { VERSION };
+    Decoder::decode(value, "timetable", version, |from| {
         let mut timetable = Timetable::new(stream);
         timetable.parts.number_next = from.number()?;
         timetable.parts.bytes = from.number()?;
         timetable.sequence_max = from.number()?;
-        Ok(TimetableLoader {
-            timetable,
-            entries_count: from.number()?,
-            names_count: from.number()?,
-        })
+        let entries_count = from.number()?;
+        let names_count = from.number()?;
+        if has_archivable {
+            timetable.parts.archivable_count = from.number()?;
+        }
+        Ok(TimetableLoader { timetable, entries_count, names_count })
     })
 }
 

@@ -8,6 +8,7 @@
 //!
 //! ```text
 //! digest   1 | kind u8 | summary | last key | greatest seq | greatest part number | size with fields
+//!          2 | the same | number of archivable parts up to its last one, if it names any
 //! ```
 
 use base::EntryId;
@@ -22,7 +23,7 @@ use crate::data::timetable::Timetable;
 use crate::data::timetable::map::Summary;
 use crate::data::timetable::outcome::{self, Age, list_of};
 use crate::data::timetable::page::{self, Item, Kind};
-use crate::data::timetable::parts::PartRef;
+use crate::data::timetable::parts::{FIRST_ARCHIVABLE, PartRef};
 use crate::data::timetable::record::{self, Fields, Record, position_of};
 use crate::encoding::primitives::{Decoder, Put};
 use crate::shard::restoring::Restoring;
@@ -31,6 +32,7 @@ use super::timetable::{put_summary, read_summary};
 use super::values::COUNTER_MAX;
 
 const VERSION: u8 = 1;
+const VERSION_ARCHIVABLE: u8 = 2;
 
 const PAGE_KINDS: [Kind; 4] = [Kind::Entries, Kind::Names, Kind::Outcomes, Kind::Ages];
 
@@ -44,6 +46,8 @@ struct Digest {
     /// total size of the page and these parts.
     number_max: u64,
     bytes: u64,
+    /// The number of archivable parts up to the last one that the page names.
+    archivable_count: u64,
 }
 
 impl Restoring {
@@ -87,6 +91,8 @@ impl Restoring {
         for digest in digests {
             timetable.sequence_max = timetable.sequence_max.max(digest.sequence_max);
             timetable.parts.number_next = timetable.parts.number_next.max(digest.number_max + 1);
+            timetable.parts.archivable_count =
+                timetable.parts.archivable_count.max(digest.archivable_count);
             timetable.parts.bytes += digest.bytes;
             match digest.kind {
                 Kind::Entries => timetable.entries.restore(digest.summary),
@@ -132,6 +138,7 @@ impl Digest {
             sequence_max: 0,
             number_max: part.number,
             bytes: part.bytes as u64,
+            archivable_count: 0,
         };
         for item in items {
             *balance = match kind {
@@ -144,7 +151,8 @@ impl Digest {
                 Kind::Ages | Kind::Fields | Kind::Text => return None,
             };
         }
-        (digest.sequence_max < COUNTER_MAX && digest.number_max < COUNTER_MAX).then_some(digest)
+        let counters = [digest.sequence_max, digest.number_max, digest.archivable_count];
+        counters.iter().all(|it| *it < COUNTER_MAX).then_some(digest)
     }
 
     /// Checks and counts an entry. Returns the hashes of the name and the part that it refers to.
@@ -172,25 +180,35 @@ impl Digest {
         let record = outcome::Record::decode(item.key, page.slice_ref(item.value)).ok()?;
         let part = record.part();
         // The sequence of an outcome is the number of a part.
-        self.number_max =
-            self.number_max.max(record.age.sequence).max(part.map_or(0, |it| it.number));
+        self.number_max = self.number_max.max(record.age.sequence);
+        match part.map_or(0, |it| it.number) {
+            number @ FIRST_ARCHIVABLE.. => {
+                self.archivable_count = self.archivable_count.max(number - FIRST_ARCHIVABLE + 1)
+            }
+            number => self.number_max = self.number_max.max(number),
+        }
         self.bytes += part.map_or(0, |it| it.bytes as u64);
         Some(age_hash(record.age).wrapping_add(part.map_or(0, PartRef::hash)))
     }
 
     fn encode(&self) -> Bytes {
-        let mut to = vec![VERSION];
+        let mut to = vec![if self.archivable_count > 0 { VERSION_ARCHIVABLE } else { VERSION }];
         to.put_choice(&PAGE_KINDS, &self.kind);
         put_summary(&mut to, &self.summary);
         to.put_bytes(&self.last);
         to.put_number(self.sequence_max);
         to.put_number(self.number_max);
         to.put_number(self.bytes);
+        if self.archivable_count > 0 {
+            to.put_number(self.archivable_count);
+        }
         Bytes::from(to)
     }
 
     fn decode(value: &Bytes) -> Result<Self, Fault> {
-        Decoder::decode(value, "digest of a page", VERSION, |from| {
+        let has_archivable = value.starts_with(&[VERSION_ARCHIVABLE]);
+        let version = if has_archivable { VERSION_ARCHIVABLE } else { VERSION };
+        Decoder::decode(value, "digest of a page", version, |from| {
             Ok(Self {
                 kind: from.choice(&PAGE_KINDS)?,
                 summary: read_summary(from)?,
@@ -198,6 +216,7 @@ impl Digest {
                 sequence_max: from.number()?,
                 number_max: from.number()?,
                 bytes: from.number()?,
+                archivable_count: if has_archivable { from.number()? } else { 0 },
             })
         })
     }

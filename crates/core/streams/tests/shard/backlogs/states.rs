@@ -176,17 +176,17 @@ impl Backlog {
 /// A store whose blocks and pages are decoded once, as in a node's cache.
 pub(super) struct CachedBlocks {
     blocks: BTreeMap<BlockKey, Arc<Block>>,
-    pages: BTreeMap<PageNumber, Arc<IndexPage>>,
+    pages: BTreeMap<(StreamNumber, PageNumber), Arc<IndexPage>>,
     parts: BTreeMap<Bytes, Bytes>,
 }
 
 impl CachedBlocks {
-    fn of(store: &Stored) -> Self {
+    pub(super) fn of(store: &Stored) -> Self {
         let blocks = store.parts.keys().filter_map(|key| streams::block_of_part(key));
         let pages = store
             .parts
             .iter()
-            .filter_map(|(key, value)| Some((streams::page_of_part(key)?.1, value)));
+            .filter_map(|(key, value)| Some((streams::page_of_part(key)?, value)));
         Self {
             blocks: blocks.map(|key| (key, store.block(key).unwrap())).collect(),
             pages: pages
@@ -203,7 +203,8 @@ impl Blocks for CachedBlocks {
     }
 
     fn timetable_part(&self, key: TimetableKey) -> Option<Bytes> {
-        self.parts.get(&streams::timetable_part_key(key)).cloned()
+        // A copy, so that a request which keeps the part is seen to take its memory.
+        self.parts.get(&streams::timetable_part_key(key)).map(|it| Bytes::copy_from_slice(it))
     }
 
     fn stream_parts(&self, _: StreamNumber) -> Option<Vec<(Bytes, Bytes)>> {
@@ -211,6 +212,6 @@ impl Blocks for CachedBlocks {
     }
 
     fn index_page(&self, key: PageKey) -> Option<Arc<IndexPage>> {
-        self.pages.get(&key.page).cloned()
+        self.pages.get(&(key.stream, key.page)).cloned()
     }
 }

@@ -1,11 +1,13 @@
 //! Samples of what format 18 adds.
 
-use base::EntryId;
+use base::{EntryId, NodeId};
+use streams::CommandRun;
 use streams::ContentHash;
 use streams::command::{Command, Stamp};
 use streams::error::Refusal;
 use streams::jobs::{JobState, JobStates};
 use streams::reply::Reply;
+use streams::restriction::Restriction;
 use streams::{Batch, Rules, State};
 
 use crate::script::command;
@@ -34,13 +36,16 @@ pub(super) fn commands() -> Vec<Command> {
     all
 }
 
-pub(super) fn replies<E>() -> [Reply<E>; 4] {
+pub(super) fn replies<E>() -> [Reply<E>; 7] {
     let snoozed = JobState::Snoozed { deliveries: 2, due_in_ms: 30, reason: "later".into() };
     [
         Reply::Jobs(JobStates { states: vec![snoozed], keeps_outcomes: false }),
         Reply::Refused(Refusal::ProtectBesideNoProtect),
         Reply::Refused(Refusal::RequestIdReused { first_id: EntryId::new(7, 8), entries_count: 2 }),
         Reply::Refused(Refusal::ScheduledDiffers),
+        Reply::Refused(Refusal::RedriveTooLarge),
+        Reply::Refused(Refusal::DeletionTooWide),
+        Reply::Refused(Refusal::TooMuchWork),
     ]
 }
 
@@ -65,4 +70,22 @@ pub(crate) fn state() -> State {
 
 pub(super) fn batch() -> Batch {
     Batch { rules: Rules::V18, ..Batch::default() }
+}
+
+pub(super) fn batch_with_restriction() -> Batch {
+    let restriction = Restriction { admits_look_ahead: false, ..Restriction::none(NodeId(2)) };
+    let run = CommandRun {
+        commands: vec![Command::Void],
+        restrictions: vec![(0, restriction)],
+        ..CommandRun::default()
+    };
+    Batch { runs: vec![run], ..batch() }
+}
+
+pub(crate) fn state_with_long_result() -> State {
+    let complete = format!("xcomplete s g 1 {}", "r".repeat(101));
+    let lines = ["ensure s g 0 keepoutcomes 1000", "xadd s 1 k a", "fetch s g ann 1", &complete];
+    let mut shard = Stored::under(Rules::V18);
+    lines.iter().for_each(|line| drop(shard.apply(Stamp { now_ms: 1 }, &command(line))));
+    shard.state
 }

@@ -2,7 +2,7 @@
 
 use base::Feature;
 
-use crate::api::command::costs::{Adds, Reads, Visits, Work};
+use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Role, grows};
 use crate::api::command::{Add, AddAll, AddMulti, Appends, Producer};
 use crate::api::named_keys::Keys::{Many, One};
@@ -11,7 +11,9 @@ use crate::api::request_size::{fields_bytes, producer_bytes};
 impl Add {
     pub(super) fn properties(&self) -> Properties<'_> {
         let feature = if self.last_id.is_some() { Feature::Policies } else { Feature::Streams };
+        let visits = self.trim.as_ref().map_or(Visits::Nothing, |it| Visits::Trim(&self.key, it));
         let row = grows(feature_with(feature, self.producer.as_ref()), One(&self.key))
+            .costing(Returns::Little, Adds::Arguments, visits)
             .creating(&self.key)
             .appending(std::slice::from_ref(&self.fields))
             .with_bytes(fields_bytes(&self.fields) + producer_bytes(self.producer.as_ref()))
@@ -27,19 +29,18 @@ impl Add {
 impl Appends {
     pub(super) fn properties(&self) -> Properties<'_> {
         let has_trims = self.options().iter().any(|it| it.trim.is_some());
-        // Memory is checked for each append separately.
         grows(self.feature(), Many(self.keys()))
+            .costing(Returns::Little, Adds::Appends, Visits::JoinedTrims(self))
             .in_role(Role::Append)
             .with_bytes(joined_bytes(self))
-            .adding(Adds::Nothing)
             .reading(if has_trims { Reads::Unknown } else { Reads::Nothing })
-            .visiting(Visits::JoinedTrims(self))
     }
 }
 
 impl AddAll {
     pub(super) fn properties(&self) -> Properties<'_> {
         grows(feature_with(Feature::AtomicAppends, self.producer.as_ref()), One(&self.key))
+            .costing(Returns::Little, Adds::Arguments, Visits::Nothing)
             .creating(&self.key)
             .appending(&self.entries)
             .in_role(Role::Append)
@@ -53,9 +54,9 @@ impl AddMulti {
         let of_producers = self.appends().filter_map(|it| it.producer.as_ref()?.feature());
         // Memory is checked for each stream separately.
         grows(of_producers.fold(Feature::MultiAppends, Feature::later), Many(self.keys()))
+            .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
             .in_role(Role::Append)
             .with_list(self)
-            .adding(Adds::Nothing)
             .keeping_entries()
     }
 }

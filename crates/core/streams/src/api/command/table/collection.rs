@@ -3,24 +3,27 @@
 use base::Feature;
 
 use crate::api::command::CollectionCommand;
-use crate::api::command::costs::{Adds, CallSteps, Returns, Work};
+use crate::api::command::costs::{Adds, CallSteps, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Routing, changes, grows};
 use crate::api::named_keys::Keys::{One, Two};
 
 impl CollectionCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
+        let returns = Returns::Elements(self);
         let row = match self {
-            Self::Change { key, change } => changes(change.feature(), One(key))
-                .growing_if(change.adds())
-                .adding(if change.adds() { Adds::Elements(key, self) } else { Adds::Nothing })
-                .returning_data_if(change.reads_elements())
-                .with_list(change),
+            Self::Change { key, change } => {
+                let adds =
+                    if change.adds() { Adds::Elements(key, self) } else { Adds::Removal(self) };
+                changes(change.feature(), One(key))
+                    .costing(returns, adds, Visits::Nothing)
+                    .growing_if(change.adds())
+                    .with_list(change)
+            }
             Self::MoveItem(it) => grows(Feature::Lists, Two(&it.source, &it.target))
-                .adding(Adds::MovedElements(self))
-                .returning_data()
+                .costing(returns, Adds::MovedElements(self), Visits::Nothing)
                 .routed(Routing::KeysTogether),
             Self::StoreRange(it) => grows(Feature::FifthEdition, Two(&it.target, &it.source))
-                .adding(Adds::Elements(&it.target, self))
+                .costing(returns, Adds::Elements(&it.target, self), Visits::Nothing)
                 .routed(Routing::KeysTogether)
                 .with_list(&it.range),
         };
@@ -28,7 +31,15 @@ impl CollectionCommand {
             .keeping_entries()
             .working(Work::Elements(self))
             .in_scripts(CallSteps::Elements(self))
-            .returning(Returns::Elements(self))
+    }
+
+    /// Whether the command reads elements, so that its reply or its search may be long.
+    pub(crate) fn returns_elements(&self) -> bool {
+        match self {
+            Self::Change { change, .. } => change.reads_elements(),
+            Self::MoveItem(_) => true,
+            Self::StoreRange(_) => false,
+        }
     }
 
     /// Whether the command may take elements out of a collection.

@@ -4,7 +4,7 @@ use base::Feature;
 use bytes::Bytes;
 
 use crate::api::command::DeliveryCommand;
-use crate::api::command::costs::{Adds, CallSteps, Reads, Returns, Work};
+use crate::api::command::costs::{Adds, CallSteps, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, changes};
 use crate::api::named_keys::Keys::{self, One};
 
@@ -38,12 +38,10 @@ impl DeliveryCommand {
         consumer: &'a Bytes,
     ) -> Properties<'a> {
         changes(feature, keys)
+            .costing(Returns::Delivered(self), Adds::Delivered(self), Visits::Nothing)
             .creating(consumer)
             .with(consumer)
             .reading(Reads::Delivered(self))
-            .adding(Adds::Delivered(self))
             .in_scripts(CallSteps::Delivered(self))
-            .returning(Returns::Delivered(self))
-            .returning_data()
     }
 }

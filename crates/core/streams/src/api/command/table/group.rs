@@ -3,7 +3,9 @@
 use base::Feature;
 use bytes::Bytes;
 
-use crate::api::command::costs::{Adds, CallSteps, Member, Reads, Visits, Work};
+use crate::api::command::costs::{
+    Adds, CallSteps, Member, PolicyChange, Reads, Returns, Visits, Work,
+};
 use crate::api::command::properties::{Properties, Reach, changes, grows};
 use crate::api::command::{GroupCommand, GroupStart};
 use crate::api::named_keys::Keys::One;
@@ -26,48 +28,51 @@ impl GroupCommand {
                         (GroupStart::Last, _) | (_, None) => Reads::Nothing,
                     })
             }
-            Self::SetId { key, group, start, .. } => rebuilds(Feature::Streams, key, group)
-                .reading(match start {
-                    GroupStart::After(id) => Reads::Seek(group, id),
-                    GroupStart::Last => Reads::Nothing,
-                })
-                .in_scripts(CallSteps::Blocked { key, group })
-                .keeping_entries(),
+            Self::SetId { key, group, start, .. } => {
+                rebuilds(Feature::Streams, key, group, Adds::Nothing)
+                    .reading(match start {
+                        GroupStart::After(id) => Reads::Seek(group, id),
+                        GroupStart::Last => Reads::Nothing,
+                    })
+                    .in_scripts(CallSteps::Blocked { key, group })
+                    .keeping_entries()
+            }
             Self::Destroy { key, group } => {
-                rebuilds(Feature::Streams, key, group).keeping_entries()
+                rebuilds(Feature::Streams, key, group, Adds::Nothing).keeping_entries()
             }
             Self::CreateConsumer { key, group, consumer } => grows(Feature::Streams, One(key))
+                .costing(
+                    Returns::Little,
+                    Adds::Consumer(Member { key, group, consumer }),
+                    Visits::Nothing,
+                )
                 .creating(consumer)
                 .with(group)
                 .with(consumer)
-                .adding(Adds::Consumer(Member { key, group, consumer }))
                 .keeping_entries(),
             Self::DeleteConsumer { key, group, consumer } => changes(Feature::Streams, One(key))
+                .costing(Returns::Little, Adds::Nothing, Visits::OwnKeys)
                 .with(group)
                 .with(consumer)
                 .working(Work::InReply)
-                .visiting(Visits::OwnKeys)
                 .keeping_entries(),
             Self::SetPolicy { key, group, policy } => {
                 let row = match policy {
-                    Some(policy) => {
-                        sets_policy(policy.feature(Feature::Policies), key, group, policy)
-                    }
-                    None => rebuilds(Feature::Policies, key, group),
+                    Some(policy) => sets_policy(key, group, PolicyChange::Replace(policy)),
+                    None => rebuilds(Feature::Policies, key, group, Adds::Nothing),
                 };
                 row.in_scripts(CallSteps::Blocked { key, group })
             }
             Self::UpdatePolicy { key, group, patch } => {
-                sets_policy(patch.feature(), key, group, patch.values())
+                sets_policy(key, group, PolicyChange::Patch(patch))
             }
-            Self::Pause { key, group, .. } => {
-                changes(Feature::Controls, One(key)).with(group).adding(Adds::Policy(key))
-            }
-            // A dead letter takes the place of a pending entry.
+            Self::Pause { key, group, .. } => changes(Feature::Controls, One(key))
+                .costing(Returns::Little, Adds::Pause(key), Visits::Nothing)
+                .with(group),
             Self::Due { key, group, ids } => grows(Feature::Policies, One(key))
+                .costing(Returns::Little, Adds::Upkeep(group, ids.len()), Visits::Nothing)
                 .with(group)
                 .with_ids(ids)
-                .adding(Adds::Nothing)
                 .reading(Reads::Due { group, ids })
                 .working(Work::InReply),
         }
@@ -76,28 +81,31 @@ impl GroupCommand {
 
 fn creates<'a>(feature: Feature, key: &'a Bytes, group: &'a Bytes) -> Properties<'a> {
     grows(feature, One(key))
+        .costing(Returns::Little, Adds::Group { key, group }, Visits::Nothing)
         .creating(key)
         .creating(group)
         .with(group)
-        .adding(Adds::Group { key, group })
 }
 
 /// A command that may visit all pending and blocked entries of a group.
-fn rebuilds<'a>(feature: Feature, key: &'a Bytes, group: &'a Bytes) -> Properties<'a> {
-    changes(feature, One(key))
-        .with(group)
-        .working(Work::Group { key, group })
-        .visiting(Visits::OwnKeys)
-}
-
-fn sets_policy<'a>(
+fn rebuilds<'a>(
     feature: Feature,
     key: &'a Bytes,
     group: &'a Bytes,
-    policy: &'a Policy,
+    adds: Adds<'a>,
 ) -> Properties<'a> {
-    let row = rebuilds(feature, key, group)
-        .adding(Adds::Policy(key))
+    changes(feature, One(key))
+        .costing(Returns::Little, adds, Visits::OwnKeys)
+        .with(group)
+        .working(Work::Group { key, group })
+}
+
+fn sets_policy<'a>(key: &'a Bytes, group: &'a Bytes, change: PolicyChange<'a>) -> Properties<'a> {
+    let (feature, policy) = match change {
+        PolicyChange::Replace(policy) => (policy.feature(Feature::Policies), policy),
+        PolicyChange::Patch(patch) => (patch.feature(), patch.values()),
+    };
+    let row = rebuilds(feature, key, group, Adds::Policy { key, group, change })
         .reading(policy.backlog_max.map_or(Reads::Nothing, |_| Reads::Position(group)))
         .reaching(Reach::Policy(key, policy))
         .with_policy(policy);

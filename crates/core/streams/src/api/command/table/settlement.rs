@@ -5,54 +5,63 @@ use std::slice;
 use base::Feature;
 use bytes::Bytes;
 
-use crate::api::command::costs::{Adds, Reads, Work};
+use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Reach, Role, changes, grows};
 use crate::api::command::{Nack, SettlementCommand};
 use crate::api::delivery::{Action, Token};
+use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::named_keys::Keys::One;
 
 impl SettlementCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
             Self::Ack { key, group, ids } => changes(Feature::Streams, One(key))
+                .costing(Returns::Little, Adds::Outcomes(group, ids.len()), Visits::Nothing)
                 .in_role(Role::Acknowledgement)
                 .with(group)
                 .changing(ids)
                 .keeping_entries(),
             Self::AckDelete { key, group, ids, .. } => changes(Feature::Streams, One(key))
+                .costing(Returns::Little, Adds::Outcomes(group, ids.len()), Visits::Nothing)
                 .in_role(Role::Acknowledgement)
                 .with(group)
                 .changing(ids)
-                .reading(Reads::Entries(ids)),
+                .reading(Reads::Entries(ids))
+                .deleting(ids),
             Self::Complete { key, group, id, result } => changes(Feature::Jobs, One(key))
+                .costing(Returns::Little, Adds::Outcomes(group, 1), Visits::Nothing)
                 .in_role(Role::Acknowledgement)
                 .with(group)
                 .with_bytes(result.value().map_or(0, Bytes::len))
                 .changing(slice::from_ref(id))
                 .keeping_entries(),
             Self::Cancel { key, group, id, reason } => changes(Feature::Jobs, One(key))
+                .costing(Returns::JobState, Adds::Cancelled { key, group }, Visits::Nothing)
                 .with(group)
                 .with(reason)
                 .changing(slice::from_ref(id))
-                .reading(Reads::Cancelled(group, *id))
-                .adding(Adds::Cancelled(key)),
+                .reading(Reads::Cancelled(group, *id)),
             Self::FreeKeys { key, group, consumer, .. } => changes(Feature::FreedKeys, One(key))
+                .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .with(group)
                 .with_bytes(consumer.as_ref().map_or(0, Bytes::len))
                 .working(Work::InReply)
                 .keeping_entries(),
             Self::Nack(nack) => changes(of_nack(nack), One(&nack.key))
+                .costing(Returns::Little, Adds::Released(nack), Visits::Nothing)
                 .in_role(Role::MayAppend)
                 .with(&nack.group)
                 .with(&nack.reason)
                 .changing(&nack.ids)
-                .reading(Reads::Released(&nack.ids))
-                .adding(if nack.force { Adds::Arguments } else { Adds::Nothing }),
-            Self::Extend { key, group, consumer, ids } => {
-                changes(Feature::Extensions, One(key)).with(group).with(consumer).changing(ids)
-            }
+                .reading(Reads::Released(&nack.ids)),
+            Self::Extend { key, group, consumer, ids } => changes(Feature::Extensions, One(key))
+                .costing(Returns::Little, Adds::Moves(ids.len()), Visits::Nothing)
+                .with(group)
+                .with(consumer)
+                .changing(ids),
             Self::Settle { key, group, settlements } => {
                 changes(of_settlements(settlements), One(key))
+                    .costing(Returns::Little, Adds::Settled(group, settlements), Visits::Nothing)
                     .in_role(Role::MayAppend)
                     .reaching(Reach::Acknowledges(key))
                     .with(group)
@@ -60,24 +69,28 @@ impl SettlementCommand {
                     .reading(Reads::Settled(settlements))
                     .working(Work::Named(settlements.len()))
             }
-            Self::Redrive { key, ids, .. } => grows(Feature::Policies, One(key))
+            Self::Redrive { key, ids, .. } => redrives(Feature::Policies, key, ids.len())
                 .reaching(Reach::Origin(None))
                 .with_ids(ids)
                 .reading(Reads::Redriven(key, ids))
-                .in_role(Role::MayAppend)
-                .adding(Adds::Redriven)
+                .deleting(ids)
                 .working(Work::Named(ids.len())),
             Self::RedriveRange(range) => {
                 let origin = range.origin.as_ref();
-                grows(Feature::Tokens, One(&range.key))
+                redrives(Feature::Tokens, &range.key, REDRIVE_ENTRIES_MAX as usize)
                     .reaching(Reach::Origin(origin.map(|(stream, _)| stream)))
                     .with_bytes(origin.map_or(0, |(stream, group)| stream.len() + group.len()))
                     .reading(Reads::RedrivenRange(range))
-                    .in_role(Role::MayAppend)
-                    .adding(Adds::Redriven)
             }
         }
     }
+}
+
+/// A command that redrives up to `count` dead letters of the stream `key`.
+fn redrives(feature: Feature, key: &Bytes, count: usize) -> Properties<'_> {
+    grows(feature, One(key))
+        .costing(Returns::Little, Adds::Redriven(count), Visits::Nothing)
+        .in_role(Role::MayAppend)
 }
 
 fn of_nack(nack: &Nack) -> Feature {
