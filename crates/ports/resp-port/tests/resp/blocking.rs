@@ -220,8 +220,8 @@ async fn a_wait_for_a_job_counts_as_blocked_and_client_unblock_ends_it() {
 #[tokio::test]
 async fn the_keys_of_blocked_reads_count_against_the_memory_for_clients() {
     let server = TestServer::open_with(|options| options.memory_bytes = 32 << 20);
-    let keys = Vec::from_iter((0..12_000).map(|number| format!("{{s}}{number}"))).join(" ");
-    let read = format!("XREAD BLOCK 0 STREAMS {keys}{}", " $".repeat(12_000));
+    let keys = Vec::from_iter((0..17_000).map(|number| format!("{{s}}{number}"))).join(" ");
+    let read = format!("XREAD BLOCK 0 STREAMS {keys}{}", " $".repeat(17_000));
     let mut first = blocked(&server, &read).await;
     let mut other = server.client().await;
     let refusal = "-BUSY there is no memory to wait for so many keys; retry later";

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use resp::Value;
-use tests::client::{Client, texts};
+use tests::client::Client;
 use tests::cluster::Cluster;
 use tests::shell::printed;
 use tests::timeouts::HANG_LIMIT;
@@ -90,7 +90,7 @@ fn a_transaction_that_cancels_many_finished_jobs_ends_no_node_and_no_start_reads
     let is_small = || stored_bytes() < JOBS * 8000 / 2;
     wait::until_true("a store without the results", HANG_LIMIT, is_small).unwrap();
     restart_all(&mut cluster);
-    assert!(texts(&cluster.client(0).ask("XGROUP STATE jobs g 7")).contains(&result));
+    assert!(cluster.client(0).text("XGROUP STATE jobs g 7").contains(&result));
 }
 
 #[test]
