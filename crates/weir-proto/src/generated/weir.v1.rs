@@ -3931,7 +3931,7 @@ pub struct FetchResponse {
 /// What a worker needs to know of a group's policy to settle a delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetryRules {
-    /// Without a backoff, a RETRY is due at once unless it has a `delay_ms`.
+    /// Whether a RETRY without `delay_ms` gets a delay. From format 18 on, it does in every group.
     #[prost(bool, tag = "1")]
     pub has_backoff: bool,
     /// As in `Policy`. With 1, an entry must not be released once its handler has begun.
@@ -4345,7 +4345,7 @@ pub enum Action {
     Unspecified = 0,
     /// The entry is handled.
     Ack = 1,
-    /// Handling failed. The entry is due after `delay_ms`, or else after the policy's backoff.
+    /// Handling failed. The entry is due after `delay_ms`, or else after the backoff: by default 1 s, 2 s, 4 s and so on.
     Retry = 2,
     /// Handling goes on. `ack_wait_ms` starts anew, and the token stays valid.
     Extend = 3,

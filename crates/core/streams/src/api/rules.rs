@@ -179,6 +179,8 @@ pub enum Behaviour {
     LookAheadRestrictions,
     /// Long results and reasons are parts of a kind that may be archived.
     ArchivedTexts,
+    /// In a group without BACKOFF, a retry by token that names no delay gets a default one.
+    DefaultBackoff,
 }
 
 impl Behaviour {
@@ -250,7 +252,8 @@ impl Behaviour {
             | Self::BoundedDeletions
             | Self::BoundedWalks
             | Self::LookAheadRestrictions
-            | Self::ArchivedTexts => Rules::V18,
+            | Self::ArchivedTexts
+            | Self::DefaultBackoff => Rules::V18,
         }
     }
 }

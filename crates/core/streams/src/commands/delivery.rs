@@ -183,7 +183,7 @@ impl Group {
             self.release(id, deliveries);
             return Settled::Parked;
         };
-        let delay_ms = delay_ms.unwrap_or_else(|| policy.delay_ms(id, deliveries));
+        let delay_ms = delay_ms.unwrap_or_else(|| policy.retry_delay_ms(rules, id, deliveries));
         let due_ms = now_ms.saturating_add(delay_ms);
         if let Action::Release { .. } = action {
             self.release_uncounted(rules, now_ms, due_ms, id, deliveries);

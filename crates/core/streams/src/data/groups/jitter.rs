@@ -7,7 +7,9 @@
 use base::EntryId;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::api::limits::DEFAULT_BACKOFF_MS;
 use crate::api::policy::Policy;
+use crate::api::rules::{Behaviour, Rules};
 
 use super::claim_order::DeliveryCount;
 
@@ -25,7 +27,20 @@ pub(super) fn lane(id: EntryId, count: DeliveryCount) -> u64 {
 impl Policy {
     /// The delay of an entry after this many deliveries: its step of BACKOFF, and its jitter.
     pub(crate) fn delay_ms(&self, id: EntryId, deliveries: u64) -> u64 {
-        let step_ms = self.backoff_ms(deliveries);
+        self.with_jitter(self.backoff_ms(deliveries), id, deliveries)
+    }
+
+    /// The delay of a retry by token that names none. Without a delay, a job that always fails would come back at once.
+    pub(crate) fn retry_delay_ms(&self, rules: Rules, id: EntryId, deliveries: u64) -> u64 {
+        if !self.backoff_ms.is_empty() || !rules.has(Behaviour::DefaultBackoff) {
+            return self.delay_ms(id, deliveries);
+        }
+        let (first_ms, last_ms) = DEFAULT_BACKOFF_MS.into_inner();
+        let doublings = deliveries.saturating_sub(1).min(last_ms.ilog2().into());
+        self.with_jitter((first_ms << doublings).min(last_ms), id, deliveries)
+    }
+
+    fn with_jitter(&self, step_ms: u64, id: EntryId, deliveries: u64) -> u64 {
         let Some(percent) = self.jitter_percent else { return step_ms };
         let share = percent * lane(id, DeliveryCount::of(deliveries));
         let jitter_ms = step_ms.saturating_mul(share) / (PERCENT * (LANES - 1));
