@@ -189,7 +189,7 @@ function forAll(batch: Batch, failure: Failure): Outcome[] {
 
 /** For an exception of grpc-js that is no status. The callers must not wait for ever. */
 function unexpected(cause: unknown): Failure {
-  return new Failure(new WeirError(String(cause), { code: status.ABORTED }), true);
+  return new Failure(new WeirError(String(cause), { code: status.ABORTED, reason: "INTERRUPTED" }), true);
 }
 
 function bytesOf(request: Append["request"]): number {

@@ -6,12 +6,12 @@
 // Bad jobs must not look like an outage, so these single jobs, the probes, are spread over the waiting ones. After a success, up to
 // `size` redelivered jobs may fail without a pause. An outage then uses up no more deliveries than one failed batch does.
 
-import { Alarm, TIMER_MS_MAX } from "./alarm";
+import { Alarm } from "./alarm";
 import { refuseUnknown, whole } from "./entry";
 import type { Internals } from "./group";
 import { callHandler, checkHandler, isFailure, type Job, Reject, Retry, Snooze, settlementOf } from "./job";
 import { Unfit } from "./job-state";
-import type { Warn } from "./runs";
+import type { Run, Warn } from "./runs";
 import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 
 /** The pause after the second failure in a row. It doubles with each further one. */
@@ -41,28 +41,35 @@ export async function workInBatches<J extends Job>(
   checkHandler(handler);
   if (!Number.isInteger(size) || size < 1) throw new RangeError("size must be a whole number of at least 1");
   const handle = (jobs: J[]) => tracing.processing(names, jobs, () => callForAll(handler, jobs));
-  const batches = new Batches(handle, size, whole("maxWaitMs", maxWaitMs), whole("timeoutMs", timeoutMs), warn);
-  const worker = new Worker(nodes, names, (job, lost) => batches.add(convert(job), lost), { concurrency: size, name, signal, drainTimeoutMs, warn });
+  const batches = new Batches(handle, size, whole("maxWaitMs", maxWaitMs), warn);
+  const worker = new Worker(nodes, names, (run) => batches.add(convert(run.job), run), { concurrency: size, name, signal, timeoutMs, drainTimeoutMs, warn });
   worker.stopping.addEventListener("abort", batches.stop);
   await worker.run();
 }
 
-/** Returns the result of each job. */
+/** Returns the result of each job. The handler's results go by its array as it has left that, which may be sorted. */
 async function callForAll<J extends Job>(handler: BatchHandler<J>, jobs: J[]): Promise<unknown[]> {
-  let returned = await callHandler(handler, jobs);
-  if (Array.isArray(returned)) {
-    // `jobs.map(async ...)` returns before its work is done.
-    await Promise.allSettled(returned);
-    returned = await Promise.all(returned);
-  }
-  if (Array.isArray(returned) && returned.length === jobs.length) return returned;
-  const unfit = new Unfit("the handler of a batch must return an array with one result for each job");
-  return returned === undefined ? [] : jobs.map(() => unfit);
+  const given = [...jobs];
+  const returned = await callHandler((it) => allOf(handler(it)), given);
+  if (returned === undefined) return [];
+  const dropAll = (cause: string) => jobs.map(() => new Unfit(cause));
+  if (!Array.isArray(returned) || returned.length !== given.length) return dropAll("the handler of a batch must return an array with one result for each job");
+  const byJob = new Map(given.map((job, at) => [job, returned[at]]));
+  const hasEachOnce = given.length === jobs.length && jobs.every((job) => byJob.has(job));
+  return hasEachOnce ? jobs.map((job) => byJob.get(job)) : dropAll("the handler has changed its array, which no longer has each job once");
+}
+
+/** `jobs.map(async ...)` returns before its work is done. */
+async function allOf(returning: unknown): Promise<unknown> {
+  const returned = await returning;
+  if (!Array.isArray(returned)) return returned;
+  await Promise.allSettled(returned);
+  return Promise.all(returned);
 }
 
 interface Waiting<J> {
   job: J;
-  lost: AbortController;
+  run: Run;
   arrivedAt: number;
   resolve(result: unknown): void;
   reject(outcome: unknown): void;
@@ -84,13 +91,14 @@ class Batches<J extends Job> {
     private readonly handle: (jobs: J[]) => Promise<unknown[]>,
     private readonly size: number,
     private readonly maxWaitMs: number,
-    private readonly timeoutMs: number,
     private readonly warn: Warn,
   ) {}
 
-  add(job: J, lost: AbortController): Promise<unknown> {
+  add(job: J, run: Run): Promise<unknown> {
+    // Its time begins with its batch.
+    run.ticksCount = undefined;
     return new Promise((resolve, reject) => {
-      (job.deliveries > 1 ? this.#redelivered : this.#new).push({ job, lost, arrivedAt: performance.now(), resolve, reject });
+      (job.deliveries > 1 ? this.#redelivered : this.#new).push({ job, run, arrivedAt: performance.now(), resolve, reject });
       this.#beginDue();
     });
   }
@@ -140,22 +148,34 @@ class Batches<J extends Job> {
   }
 
   async #run(taken: Waiting<J>[]): Promise<void> {
-    release(taken.filter((it) => it.lost.signal.aborted));
-    const batch = taken.filter((it) => !it.lost.signal.aborted);
+    release(taken.filter((it) => it.run.isLost));
+    const batch = taken.filter((it) => !it.run.isLost);
     if (batch.length === 0) return;
-    let hasFailed = false;
+    for (const { run } of batch) run.ticksCount = 0;
+    // A handler that runs on after its timeout doesn't hold up the next batch.
+    const hasFailed = await new Promise<boolean>((resolve, reject) => {
+      for (const { run } of batch) run.onTimeout = () => resolve(true);
+      this.#handleAll(batch).then(resolve, reject);
+    });
+    this.#noteOutcome(batch, hasFailed);
+  }
+
+  /** Returns whether the handler has failed. */
+  async #handleAll(batch: Waiting<J>[]): Promise<boolean> {
     try {
-      const results = await this.#handleInTime(batch);
+      const results = await this.handle(batch.map((it) => it.job));
       for (const [at, { resolve }] of batch.entries()) resolve(results[at]);
+      return false;
     } catch (error) {
       // Only a batch of one shows which job the handler rejects.
       const isRetry = isFailure(error) || (error instanceof Reject && batch.length > 1);
       const outcome = isRetry ? new Retry(settlementOf(error).reason) : error;
-      hasFailed = outcome instanceof Retry;
       for (const { reject } of batch) reject(outcome);
-      if (isFailure(error)) this.warn(`the handler has failed at a batch of ${batch.length} from entry ${batch[0]?.job.id} on`, error);
+      if (isFailure(error) && !batch.every((it) => it.run.isLost)) {
+        this.warn(`the handler has failed at a batch of ${batch.length} from entry ${batch[0]?.job.id} on`, error);
+      }
+      return outcome instanceof Retry;
     }
-    this.#noteOutcome(batch, hasFailed);
   }
 
   #noteOutcome(batch: Waiting<J>[], hasFailed: boolean): void {
@@ -166,18 +186,6 @@ class Batches<J extends Job> {
     this.#toleratedFailures = hasFailed ? 0 : this.size;
     this.#probeAt = hasFailed ? performance.now() + this.#nextPauseMs : undefined;
     this.#nextPauseMs = hasFailed ? Math.min(2 * this.#nextPauseMs || PAUSE_MS_FIRST, PAUSE_MS_MAX) : 0;
-  }
-
-  #handleInTime(batch: Waiting<J>[]): Promise<unknown[]> {
-    return new Promise((resolve, reject) => {
-      const giveUp = () => {
-        const error = new Error(`the handler has taken longer than ${this.timeoutMs} ms`);
-        reject(error);
-        for (const { lost } of batch) lost.abort(error);
-      };
-      const timer = this.timeoutMs ? setTimeout(giveUp, Math.min(this.timeoutMs, TIMER_MS_MAX)).unref() : undefined;
-      void this.handle(batch.map((it) => it.job)).then(resolve, reject).finally(() => clearTimeout(timer));
-    });
   }
 }
 

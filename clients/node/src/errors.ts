@@ -6,8 +6,8 @@ import type { Failure__Output } from "./generated/weir/v1/Failure";
 import { details, type ErrorInfo } from "./protos";
 
 const NO_ANSWER = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED];
-// What grpc-js makes of a connection that breaks in the middle of a call.
-const BROKEN = [status.CANCELLED, status.INTERNAL, status.UNKNOWN];
+// Without Weir's reason, a status comes from the connection or a proxy, and is an outage. But no waiting mends a 401, 403 or 404.
+const LASTING = [status.UNAUTHENTICATED, status.PERMISSION_DENIED, status.UNIMPLEMENTED];
 
 /** A call has failed. Unless this is an `UnknownOutcome`, it has changed nothing. */
 export class WeirError extends Error {
@@ -26,7 +26,7 @@ export class WeirError extends Error {
 
   /** Whether another node, or a later attempt, may succeed. */
   get isTemporary(): boolean {
-    const isBroken = this.reason === "" && BROKEN.includes(this.code);
+    const isBroken = this.reason === "" && !LASTING.includes(this.code);
     return NO_ANSWER.includes(this.code) || isBroken || this.reason === "OVERLOADED";
   }
 }

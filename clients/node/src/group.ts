@@ -214,7 +214,7 @@ export class Group<J extends Job = Job> {
    */
   async work(handler: Handler<J>, options: WorkOptions = {}): Promise<void> {
     checkHandler(handler);
-    await new Worker(this.#nodes, this.#names, (job) => handle(this, handler, job), options).run();
+    await new Worker(this.#nodes, this.#names, ({ job }) => handle(this, handler, job), options).run();
   }
 
   /**

@@ -6,7 +6,7 @@ export { Entry, type Fields } from "./entry";
 export { Conflict, InvalidPayload, JobFailed, LettersKept, NoOutcome, PositionLost, ResultDropped, Trimmed } from "./errors";
 export { Unavailable, UnknownOutcome, WaitTimeout, WeirError } from "./errors";
 export type { DeclareOptions, Depth, Group, GroupOptions, PolicyOptions } from "./group";
-export { type Handler, Job, Reject, Retry, Snooze } from "./job";
+export { type Handler, Job, type LostBecause, Reject, Retry, Snooze } from "./job";
 export type { JobState, StateName } from "./job-state";
 export type { Node, Tls } from "./node";
 export { v1 } from "./protos";

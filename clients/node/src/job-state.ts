@@ -5,7 +5,7 @@ import { JobFailed, NoOutcome, ResultDropped } from "./errors";
 import type { Job__Output } from "./generated/weir/v1/Job";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { RetryRules } from "./job";
-import { parse, stringify } from "./json";
+import { keepingNumber, parse, stringify } from "./json";
 
 const NAMES = ["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"] as const;
 
@@ -69,9 +69,11 @@ export class JobState {
     }
   }
 
-  /** With the `result` of a job that is done, in the place of `rawResult`. */
+  /** With the `result` of a job that is done, in the place of `rawResult`. A `bigint` in it becomes text. */
   toJSON(): object {
-    return { ...this, rawResult: undefined, result: this.name === "done" && !this.resultDropped ? this.result : undefined };
+    const result = this.name === "done" && !this.resultDropped ? this.result : undefined;
+    const json = JSON.stringify(result, (_, it) => (typeof it === "bigint" ? String(it) : it));
+    return { ...this, rawResult: undefined, result: json && JSON.parse(json) };
   }
 }
 
@@ -91,7 +93,7 @@ export function acknowledgement(id: string, value: unknown, rules: RetryRules, w
 
 function encoded(value: unknown, bytesMax: number): Buffer | Unfit {
   try {
-    const json = Buffer.from(stringify(value, withoutLoss));
+    const json = Buffer.from(stringify(value, (name, it) => keepingNumber(withoutLoss(name, it))));
     return json.length > bytesMax ? new Unfit(`it has ${json.length} bytes, and the limit is ${bytesMax}`) : json;
   } catch (error) {
     return new Unfit(`it cannot be stored as JSON: ${error}`);

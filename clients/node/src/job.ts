@@ -10,7 +10,11 @@ import type { Settlement } from "./generated/weir/v1/Settlement";
 const DELAY_MS_MAX = 30 * 86_400_000;
 const REASON_MAX = 1024;
 
-// In a group without a backoff, the delay after the first failure doubles with each further one.
+/** The most causes of an error that go into a reason. */
+const CAUSES_MAX = 16;
+
+// In a group without a backoff, the delay after the first failure doubles with each further one. From format 18 on, the cluster
+// chooses these delays.
 const RETRY_MS_FIRST = 1000;
 const RETRY_MS_MAX = 300_000;
 
@@ -18,6 +22,16 @@ export type Handler<J extends Job = Job> = (job: J) => unknown;
 
 /** Missing from an older node, and for a group without a policy. */
 export type RetryRules = RetryRules__Output | null;
+
+/** The job was `cancelled`, was `taken` by another worker, has `timed_out`, or the worker has `stopped`. */
+export type LostBecause = "cancelled" | "taken" | "timed_out" | "stopped";
+
+/** The `reason` of a job's aborted `signal`. */
+export class JobLost extends Error {
+  constructor(readonly because: LostBecause, message: string) {
+    super(message);
+  }
+}
 
 /** An entry that was delivered to this worker. */
 export class Job extends Entry {
@@ -35,6 +49,11 @@ export class Job extends Entry {
   get signal(): AbortSignal {
     // An `AbortController` makes its signal only when that is first read, which takes longer than all else for a job.
     return this.#lost.signal;
+  }
+
+  /** Why `signal` is aborted. */
+  get lostBecause(): LostBecause | undefined {
+    return this.signal.reason instanceof JobLost ? this.signal.reason.because : undefined;
   }
 
   override toJSON(): ReturnType<Entry["toJSON"]> & { deliveries: number } {
@@ -74,9 +93,45 @@ export function checkHandler(handler: unknown): void {
 }
 
 export async function callHandler<Work>(handler: (work: Work) => unknown, work: Work): Promise<unknown> {
-  const result = await handler(work);
-  if (types.isGeneratorObject(result)) throw new TypeError(GENERATOR_REFUSAL);
-  return result;
+  try {
+    const result = await handler(work);
+    if (types.isGeneratorObject(result)) throw new TypeError(GENERATOR_REFUSAL);
+    return result;
+  } catch (error) {
+    throw unwrapped(error);
+  }
+}
+
+/**
+ * The request for a settlement inside an `AggregateError`; else `error` itself. A `Reject` counts most, then any failure, then a
+ * `Retry`, and last a `Snooze`. The reason has what all of them say.
+ */
+function unwrapped(error: unknown): unknown {
+  if (!isAggregate(error)) return error;
+  const leaves = leavesOf(error);
+  if (leaves.some((it) => it instanceof Reject)) return new Reject(textOf(error));
+  if (leaves.some(isFailure)) return error;
+  const retries = leaves.filter((it) => it instanceof Retry);
+  const delaysMs = ((retries.length > 0 ? retries : leaves) as Retry[]).flatMap((it) => it.delayMs ?? []);
+  const delayMs = delaysMs.reduce((longest, it) => Math.max(longest, it), 0);
+  return retries.length > 0 ? new Retry(textOf(error), delaysMs.length > 0 ? { delayMs } : {}) : new Snooze({ delayMs });
+}
+
+function isAggregate(error: unknown): error is AggregateError {
+  return error instanceof AggregateError && error.errors.length > 0;
+}
+
+function leavesOf(error: unknown): unknown[] {
+  return isAggregate(error) ? error.errors.flatMap(leavesOf) : [error];
+}
+
+/** What an error says, with all those that it groups or has as its cause. */
+function textOf(error: unknown, causesMax = CAUSES_MAX): string {
+  if (!(error instanceof Error)) return inspect(error);
+  const own = isFailure(error) && !isAggregate(error) ? String(error) : error.message;
+  const inner = [...(isAggregate(error) ? error.errors : []), error.cause].filter((it) => it !== undefined && !(it instanceof Snooze));
+  const causes = causesMax > 0 ? inner.map((it) => textOf(it, causesMax - 1)).filter((it) => !own.includes(it)) : [];
+  return [own, causes.join("; ")].filter(Boolean).join(": ");
 }
 
 /** Whether a handler has thrown something else than a request for a settlement. */
@@ -86,9 +141,9 @@ export function isFailure(error: unknown): boolean {
 
 export function settlementOf(error: unknown): Settlement {
   if (error instanceof Snooze) return { action: "RELEASE", delayMs: error.delayMs || undefined };
-  if (error instanceof Reject) return { action: "DEAD_LETTER", reason: cut(error.message) };
-  if (error instanceof Retry) return { action: "RETRY", reason: cut(error.message), delayMs: error.delayMs };
-  return { action: "RETRY", reason: cut(error instanceof Error ? String(error) : inspect(error)) };
+  const reason = cut(textOf(error));
+  if (error instanceof Reject) return { action: "DEAD_LETTER", reason };
+  return { action: "RETRY", reason, delayMs: error instanceof Retry ? error.delayMs : undefined };
 }
 
 /** Gives a retry a delay if neither its handler nor its group has. */

@@ -5,7 +5,7 @@ import { types } from "node:util";
 
 /** Begins a text that stands for a large integer while `JSON` handles it. */
 const MARK = randomUUID();
-const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const MARKED = new RegExp(`"${MARK}([\\d.e+-]+)"`, "g");
 const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** An integer beyond 2^53 becomes a `bigint`. */
@@ -22,6 +22,11 @@ export function stringify(data: unknown, convert = (_name: string, value: unknow
     return portable.call(this, name, convert(name, value));
   }
   return JSON.stringify(data, replace).replace(MARKED, "$1");
+}
+
+/** For `convert`: writes a large `number` with an exponent. With all its digits, it would read back as a `bigint`. */
+export function keepingNumber(value: unknown): unknown {
+  return typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER ? `${MARK}${value.toExponential()}` : value;
 }
 
 /** As the other libraries write it, with no fraction for a whole second. */

@@ -21,6 +21,10 @@ const CHANNEL_OPTIONS = {
   "grpc.keepalive_time_ms": 2000,
   "grpc.keepalive_timeout_ms": PING_TIMEOUT_MS,
   "grpc.max_reconnect_backoff_ms": 1000,
+  // A node that restarts may get a new address. By default, its name is looked up only every 30 s.
+  "grpc.dns_min_time_between_resolutions_ms": 500,
+  // One name may stand for all nodes, and a new connection must not always go to the first.
+  "grpc.service_config": JSON.stringify({ loadBalancingConfig: [{ pick_first: { shuffleAddressList: true } }] }),
   // Otherwise a new channel would share the connection of an old one.
   "grpc.use_local_subchannel_pool": 1,
   // Closes the connections that only a burst has needed.

@@ -18,7 +18,8 @@ const HIDDEN = new Set([EMPTY, "traceparent", "tracestate", ...METADATA]);
 export function encode<Input, Output>(schema: Schema<Input, Output>, input: Input): Record<string, Buffer> {
   const data = accepted(validate(schema, input), "the data doesn't fit the schema");
   if (typeof data !== "object" || data === null || Array.isArray(data)) throw new InvalidPayload("the data of an entry must be an object");
-  const altered = ValueType.of(schema).alteredMembers(input, data);
+  const type = ValueType.of(schema);
+  const altered = [...type.alteredMembers(input, data), ...type.droppedWithoutType(input, data)];
   if (altered.length > 0) throw invalid(altered, "the data would not read back");
   const fields = fieldsOf(data);
   const stored = Object.entries(fields).map(([name, value]) => ({ name: Buffer.from(name), value }));

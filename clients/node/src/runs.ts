@@ -3,9 +3,10 @@
 // An entry that comes again only because this worker was too late is not handled again. Its delivery count is above 1 then,
 // and not lower than before, whereas a redrive or a seek begins at 1.
 
+import type { JobState__Output } from "./generated/weir/v1/JobState";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
-import { delayed, type Job, Retry, type RetryRules, settlementOf } from "./job";
+import { delayed, type Job, JobLost, type LostBecause, Retry, type RetryRules, settlementOf } from "./job";
 
 const SETTLEMENTS_MAX = 1000;
 /** Every node accepts a message of twice this size. */
@@ -36,6 +37,11 @@ interface Delivery {
   rules: RetryRules;
   extendEveryMs: number;
   extendAt: number;
+  ackWaitMs: number;
+  /** When it arrived, or its last extension was confirmed. */
+  extendedAt: number;
+  /** Whether an earlier extension was confirmed too late. */
+  wasLate: boolean;
   wasRefused: boolean;
 }
 
@@ -46,11 +52,14 @@ export interface Run {
   delivery: Delivery;
   /** Since its handler was called. */
   ticksCount?: number;
+  onTimeout?: () => void;
   lost: AbortController;
   isLost: boolean;
 }
 
 export type Batch = { run: Run; settlement: Settlement }[];
+
+export type States = ReadonlyMap<string, JobState__Output>;
 
 export class Runs {
   readonly running = new Set<Run>();
@@ -121,7 +130,8 @@ export class Runs {
       const outcome = settlementOf(error);
       if (run.delivery.rules?.isOrdered && !run.isLost) this.#overdue.set(run, { outcome, until: now + Math.max(timeoutMs, KEEPS_KEY_MS) });
       else this.end(run, outcome);
-      this.#lose(run, error);
+      this.#lose(run, "timed_out", error.message);
+      run.onTimeout?.();
     }
   }
 
@@ -132,14 +142,14 @@ export class Runs {
       const { rules } = run.delivery;
       const mayRunAgain = run.ticksCount === undefined || (rules !== null && rules.deliveriesMax !== 1);
       this.end(run, mayRunAgain ? { action: "RELEASE" } : settlementOf(error));
-      this.#lose(run, error);
+      this.#lose(run, "stopped", error.message);
     }
   }
 
-  #lose(run: Run, error: Error): void {
-    this.warn(`entry ${run.job.id}: ${error.message}`);
+  #lose(run: Run, because: LostBecause, message: string): void {
+    if (because !== "cancelled") this.warn(`entry ${run.job.id}: ${message}`);
     run.isLost = true;
-    run.lost.abort(error);
+    run.lost.abort(new JobLost(because, message));
   }
 
   /** The extensions that are due, and the settlements that fit beside them. */
@@ -178,33 +188,48 @@ export class Runs {
 
   revoke(tokens: Set<string>, now: number): void {
     for (const run of this.running) {
-      if (tokens.has(run.delivery.token) && !run.delivery.wasRefused) this.#noteInvalidToken(run, now);
+      if (tokens.has(run.delivery.token) && !run.delivery.wasRefused) this.#awaitNewerDelivery(run.delivery, now);
     }
   }
 
-  noteResult({ run, settlement }: Batch[number], result: SettleResult__Output | undefined, now: number): void {
+  /** `states` has those of the jobs whose tokens were refused, by id. */
+  noteResult({ run, settlement }: Batch[number], result: SettleResult__Output | undefined, states: States, now: number): void {
+    const { delivery } = run;
     const { id } = run.job;
     if (result === "SETTLED") {
       if (settlement.action === "ACK") this.#unconfirmed.delete(id);
+      if (settlement.action === "EXTEND") Object.assign(delivery, { wasLate: mayHaveTimedOut(delivery, now), extendedAt: now });
     } else if (result === "PARKED") {
       this.warn(`entry ${id} will not come again: its group has no policy, or no dead-letter stream`);
     } else if (settlement.action !== "EXTEND") {
-      if (!run.isLost) this.warn(`entry ${id} was settled, cancelled or delivered again meanwhile`);
-    } else if (this.running.has(run) && settlement.token === run.delivery.token) {
-      this.#noteInvalidToken(run, now);
+      if (!run.isLost && !isCancelled(delivery, states.get(id), now)) this.warn(`entry ${id} was settled or delivered again meanwhile`);
+    } else if (this.running.has(run) && settlement.token === delivery.token) {
+      if (delivery.wasRefused) this.#loseToken(run, isCancelled(delivery, states.get(id), now));
+      else this.#awaitNewerDelivery(delivery, now);
     }
   }
 
-  #noteInvalidToken(run: Run, now: number): void {
-    const { delivery } = run;
-    if (delivery.wasRefused) {
-      // Under `orderBy`, a cancelled job keeps its key for as long as it is extended.
-      if (!delivery.rules?.isOrdered) delivery.extendAt = Infinity;
-      if (!run.isLost) this.#lose(run, new Error("the entry was settled, cancelled or delivered again"));
-    } else {
-      delivery.wasRefused = true;
-      delivery.extendAt = now + NEWER_DELIVERY_WITHIN_MS;
-      this.extendAt = Math.min(this.extendAt, delivery.extendAt);
-    }
+  #awaitNewerDelivery(delivery: Delivery, now: number): void {
+    delivery.wasRefused = true;
+    delivery.extendAt = now + NEWER_DELIVERY_WITHIN_MS;
+    this.extendAt = Math.min(this.extendAt, delivery.extendAt);
   }
+
+  #loseToken(run: Run, wasCancelled: boolean): void {
+    // Under `orderBy`, a cancelled job keeps its key for as long as it is extended.
+    if (!run.delivery.rules?.isOrdered) run.delivery.extendAt = Infinity;
+    if (run.isLost) return;
+    if (wasCancelled) this.#lose(run, "cancelled", "the job was cancelled");
+    else this.#lose(run, "taken", "the entry was settled or delivered again");
+  }
+}
+
+function mayHaveTimedOut({ wasLate, extendedAt, ackWaitMs }: Delivery, now: number): boolean {
+  return wasLate || now - extendedAt >= ackWaitMs;
+}
+
+/** Judges an invalid token by the state of its job, which is undefined if it could not be read. */
+function isCancelled(delivery: Delivery, state: JobState__Output | undefined, now: number): boolean {
+  // A job that ends leaves no trace in a group without outcomes. But within its time, no other worker can have finished it.
+  return state === "JOB_STATE_CANCELLED" || (state === "JOB_STATE_UNKNOWN" && !mayHaveTimedOut(delivery, now));
 }

@@ -7,6 +7,8 @@ import { isContainer, type Members, valueAt } from "./values";
 
 const DROPPED = "an earlier variant of the union would drop this member; give each variant a tag, as for z.discriminatedUnion";
 
+const DROPPED_BY_UNKNOWN = "the schema would drop this member; leave it out, or give each variant of a union a tag";
+
 /** The types of whole payloads, since a conversion takes about a millisecond. */
 const bySchema = new WeakMap<Schema, ValueType>();
 
@@ -94,6 +96,18 @@ export class ValueType {
       const isCoerced = given === undefined && (result === "undefined" || result === false);
       if (isCoerced && type.#requires(name)) return [{ path: place, message: "it is missing" }];
       return type.at(name).alteredMembers(given, result, place);
+    });
+  }
+
+  /** Finds the members that validation has dropped where the type is unknown. An earlier variant of a union may have done that. */
+  droppedWithoutType(input: unknown, output: unknown, path: Path = []): Complaint[] {
+    if (!isContainer(input) || typeof output !== "object" || output === null) return [];
+    const isList = Array.isArray(input);
+    const type = isList ? this : this.narrowedTo(input);
+    return Object.entries(input).flatMap(([name, given]) => {
+      const place = [...path, name];
+      if (name in output) return type.at(isList ? Number(name) : name).droppedWithoutType(given, (output as Members)[name], place);
+      return this.isKnown || isList || given === undefined ? [] : [{ path: place, message: DROPPED_BY_UNKNOWN }];
     });
   }
 

@@ -8,7 +8,7 @@ import { hostname } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { ConsumeCall } from "./consume-call";
-import { refuseUnknown, whole } from "./entry";
+import { idMessage, idOf, refuseUnknown, whole } from "./entry";
 import { WeirError } from "./errors";
 import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeResponse";
 import type { Leader__Output } from "./generated/weir/v1/Leader";
@@ -19,9 +19,10 @@ import { isFailure, Job, settlementOf } from "./job";
 import { acknowledgement } from "./job-state";
 import { MESSAGE_BYTES_MAX, type Node } from "./node";
 import { type Attempt, type Nodes, pauseMs } from "./nodes";
-import { type Batch, type Run, Runs, TIMEOUT_TICKS, type Warn } from "./runs";
+import { type Batch, type Run, Runs, type States, TIMEOUT_TICKS, type Warn } from "./runs";
 import { stopAtSignals } from "./signals";
 import { Silence } from "./silence";
+import { readJobs } from "./waits";
 
 /** Once handlers have blocked the event loop for this time, the next one waits until the settlements and extensions are done. */
 const BLOCKING_MS = 50;
@@ -53,7 +54,9 @@ export interface WorkOptions {
   warn?: Warn | undefined;
 }
 
-type Handle = (job: Job, lost: AbortController) => Promise<unknown>;
+type Handle = (run: Run) => Promise<unknown>;
+
+const NO_STATES: States = new Map();
 
 export const warnOnConsole: Warn = (message, ...cause) => console.warn("weir:", message, ...cause);
 
@@ -190,16 +193,19 @@ export class Worker {
     this.#call?.stop();
   }
 
-  #accept({ deliveries, ackWaitMs, retryRules: rules, revokedTokens }: ConsumeResponse__Output): void {
+  #accept({ deliveries, ackWaitMs: stated, retryRules: rules, revokedTokens }: ConsumeResponse__Output): void {
     const now = performance.now();
     if (revokedTokens.length > 0) this.#runs.revoke(new Set(revokedTokens), now);
+    const ackWaitMs = Number(stated) || Infinity;
     // A third of the time leaves two thirds for a failover.
-    const extendEveryMs = Number(ackWaitMs) / 3 || Infinity;
+    const extendEveryMs = ackWaitMs / 3;
+    const extendAt = now + extendEveryMs;
     const taken: Run[] = [];
     for (const message of deliveries) {
       const lost = new AbortController();
       const job = new Job(message, lost);
-      const delivery = { token: message.token, count: job.deliveries, rules, extendEveryMs, extendAt: now + extendEveryMs, wasRefused: false };
+      const { token } = message;
+      const delivery = { token, count: job.deliveries, rules, extendEveryMs, extendAt, ackWaitMs, extendedAt: now, wasLate: false, wasRefused: false };
       const run = { job, delivery, ticksCount: undefined, lost, isLost: false };
       if (this.#runs.take(run)) taken.push(run);
     }
@@ -234,7 +240,7 @@ export class Worker {
 
   async #handle(run: Run): Promise<void> {
     try {
-      const returned = await this.handle(run.job, run.lost);
+      const returned = await this.handle(run);
       this.#runs.end(run, acknowledgement(run.job.id, returned, run.delivery.rules, this.#options.warn));
     } catch (error) {
       this.#runs.end(run, settlementOf(error));
@@ -274,13 +280,21 @@ export class Worker {
     try {
       const settlements = batch.map((it) => it.settlement);
       const results = (await this.#call?.settle(this.#freeCount, settlements)) ?? (await this.#settleAnywhere(settlements));
+      const refused = batch.filter(({ run }, at) => results[at] === "NOT_YOURS" && !run.isLost);
+      const states = refused.length > 0 ? await this.#statesOf(refused) : NO_STATES;
       const now = performance.now();
-      for (const [at, item] of batch.entries()) this.#runs.noteResult(item, results[at], now);
+      for (const [at, item] of batch.entries()) this.#runs.noteResult(item, results[at], states, now);
     } catch (error) {
       this.#fail(error);
     }
     this.#batchesCount--;
     this.#wake();
+  }
+
+  /** They tell a cancelled job from one that has gone to another worker. Those that can't be read are left out. */
+  async #statesOf(refused: Batch): Promise<States> {
+    const jobs = await readJobs(this.nodes, this.names, refused.map(({ run }) => idMessage(run.job.id))).catch(() => []);
+    return new Map(jobs.map((job) => [idOf(job.id), job.state]));
   }
 
   async #settleAnywhere(settlements: Settlement[]): Promise<SettleResult__Output[]> {

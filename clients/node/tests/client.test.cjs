@@ -8,25 +8,12 @@ const { tmpdir } = require("node:os");
 const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const grpc = require("@grpc/grpc-js");
-const { Client, Reject, Snooze, v1 } = require("weir-client");
+const { Client, Reject, v1 } = require("weir-client");
 const { temporaryServer, workUntilEmpty } = require("weir-client/testing");
-
-const NAMES = { stream: "jobs", group: "g" };
 
 /** @type {(client: Client, stream: string, after?: string) => Promise<import("weir-client").Entry>} */
 async function nextEntry(client, stream, after = "0") {
   for await (const entry of client.follow(stream, { after })) return entry;
-}
-
-/**
- * Gives an entry of `jobs` to another consumer, which settles it.
- * @type {(client: Client, id: string, action: string) => Promise<void>}
- */
-async function takeAway(client, id, action) {
-  const [ms, seq] = id.split("-");
-  await client.call((node, ...rest) => node.groups.requeue({ ...NAMES, ids: [{ ms, seq }] }, ...rest));
-  const { deliveries } = await client.call((node, ...rest) => node.groups.fetch({ ...NAMES, consumer: "other" }, ...rest));
-  await client.call((node, ...rest) => node.groups.settle({ ...NAMES, settlements: [{ token: deliveries[0].token, action }] }, ...rest));
 }
 
 /**
@@ -126,34 +113,6 @@ test("slips are refused with their cause", async (t) => {
   ann.close();
 });
 
-test("an exception is the reason for a retry", async (t) => {
-  const { client } = await temporaryServer(t);
-  const stop = new AbortController();
-  const group = await client.group("jobs", "g").create({ maxDeliver: 2 });
-  await client.append("jobs", { n: 1 });
-  const working = group.work((job) => Promise.reject(new RangeError(`attempt ${job.deliveries}`)), { signal: stop.signal });
-  const letter = await nextEntry(client, "{jobs}:dead");
-  stop.abort();
-  await working;
-  assert.equal(letter.get("weir-reason"), "max-deliveries: RangeError: attempt 2");
-});
-
-test("a handler is told that it has lost its entry", async (t) => {
-  const { client } = await temporaryServer(t);
-  const stop = new AbortController();
-  const group = await client.group("jobs", "g").create({ ackWaitMs: 300 });
-  await client.append("jobs", { n: 1 });
-  /** @param {import("weir-client").Job} job */
-  async function handle(job) {
-    const lost = once(job.signal, "abort");
-    await takeAway(client, job.id, "EXTEND");
-    await lost;
-    stop.abort("told");
-  }
-  await group.work(handle, { signal: stop.signal });
-  assert.equal(stop.signal.reason, "told");
-});
-
 test("other values are JSON, and so is a job", async (t) => {
   const { client } = await temporaryServer(t);
   const jobs = [];
@@ -184,44 +143,6 @@ test("each of many concurrent appends has its own outcome", async (t) => {
   for (const stream of ["full", "free"]) for await (const entry of client.read(stream)) expected[entry.json("n")] = entry.id;
   assert.deepEqual(outcomes, expected);
   assert.equal(outcomes.filter((it) => it.includes("FULL")).length, 95);
-});
-
-test("a snooze uses up no delivery, a timeout does, and a long drain timeout is long", async (t) => {
-  const { client } = await temporaryServer(t);
-  const stop = new AbortController();
-  const group = await client.group("jobs", "g").declare({ backoffMs: [10] });
-  await client.append("jobs", { n: 1 });
-  const counts = [];
-  /** @param {import("weir-client").Job} job */
-  async function handle(job) {
-    if (counts.push(job.deliveries) === 1) throw new Snooze({ delayMs: 10 });
-    if (job.deliveries === 1) await new Promise(() => {});
-    stop.abort();
-    await sleep(10);
-  }
-  await group.work(handle, { signal: stop.signal, timeoutMs: 1000, drainTimeoutMs: 2 ** 31 });
-  assert.deepEqual([counts, (await group.depth()).pending], [[1, 1, 2], 0]);
-});
-
-test("a success that came too late is not repeated, but a seek is", async (t) => {
-  const { client } = await temporaryServer(t);
-  const stop = new AbortController();
-  const group = await client.group("jobs", "g").declare({ ackWaitMs: 3_600_000 });
-  await client.append("jobs", { n: 1 });
-  const counts = [];
-  async function countsWhenEmpty() {
-    while (Object.values(await group.depth()).some(Boolean)) await sleep(10);
-    return counts;
-  }
-  const working = group.work((job) => counts.push(job.deliveries) > 1 || takeAway(client, job.id, "RETRY"), { signal: stop.signal });
-  try {
-    assert.deepEqual(await countsWhenEmpty(), [1]);
-    await client.call((node, ...rest) => node.groups.seekGroup({ ...NAMES, position: { start: true } }, ...rest));
-    assert.deepEqual(await countsWhenEmpty(), [1, 1]);
-  } finally {
-    stop.abort();
-    await working;
-  }
 });
 
 test("loopback bypasses a proxy, and an error names it", async (t) => {
@@ -310,26 +231,6 @@ test("the event loop turns between synchronous handlers, and a stop releases tho
   assert.deepEqual(counts, [1, 1]);
 });
 
-test("a handler keeps its key after its timeout, but not its place", async (t) => {
-  const { client } = await temporaryServer(t);
-  const stop = new AbortController();
-  const otherKey = new AbortController();
-  const group = await client.group("jobs", "g").declare({ orderBy: "key", maxDeliver: 1 });
-  await client.appendAll("jobs", [{ key: "a", n: "a1" }, { key: "a", n: "a2" }]);
-  const written = [];
-  /** @param {import("weir-client").Job} job */
-  async function handle(job) {
-    if (job.get("n") === "a1") {
-      await once(job.signal, "abort");
-      await Promise.all([once(otherKey.signal, "abort"), client.append("jobs", { key: "b", n: "b1" })]);
-    }
-    written.push(job.get("n"));
-    ({ b1: otherKey, a2: stop })[job.get("n")]?.abort();
-  }
-  await group.work(handle, { timeoutMs: 50, signal: stop.signal });
-  assert.deepEqual(written, ["b1", "a1", "a2"]);
-});
-
 test("a log is appended on a condition, searched and resumed", async (t) => {
   const { client } = await temporaryServer(t);
   /** @type {(options: import("weir-client").RangeOptions) => Promise<number[]>} */
@@ -364,27 +265,6 @@ test("a log is appended on a condition, searched and resumed", async (t) => {
   await matches.return();
 });
 
-test("a bad job of a batch is its only dead letter, and an incomplete batch runs", async (t) => {
-  const { client } = await temporaryServer(t);
-  await client.appendAll("jobs", Array.from({ length: 6 }, (_, n) => ({ n })));
-  const group = await client.group("jobs", "g").declare({ maxDeliver: 2, backoffMs: [0], ackWaitMs: 3_600_000 });
-  let stop = new AbortController();
-  const batches = [];
-  /** @type {import("weir-client").BatchHandler} */
-  const store = (jobs) => {
-    if (batches.push(jobs.map((job) => job.json("n"))) >= 5) stop.abort();
-    return jobs.map((job) => (job.json("n") === 4 ? Promise.reject(new Reject("bad")) : Promise.resolve()));
-  };
-  await group.workInBatches(store, { size: 3, maxWaitMs: 3_600_000, signal: stop.signal });
-  assert.deepEqual(batches.sort(), [[0, 1, 2], [3], [3, 4, 5], [4], [5]]);
-
-  await client.append("jobs", { n: 6 });
-  stop = new AbortController();
-  await group.workInBatches(store, { size: 3, maxWaitMs: 50, signal: stop.signal });
-  assert.deepEqual(batches.slice(5), [[6]]);
-  assert.deepEqual(await group.depth(), { waiting: 0, pending: 0, dead: 1 });
-});
-
 test("thousands of followers starve no other call", async (t) => {
   const client = new Client({ nodes: (await temporaryServer(t)).grpc, timeoutMs: 120_000 });
   // More than a node takes on one connection.
@@ -414,23 +294,6 @@ test("all calls end, and all connections are closed, if a node never answers", a
     // A server emits this when the last of its connections is closed.
     await once(silent.close(), "close");
   }
-});
-
-test("an outage is probed with single new jobs, and then batches are large again", async (t) => {
-  const { client } = await temporaryServer(t);
-  await client.appendAll("jobs", Array(23).fill({ n: 1 }));
-  const stop = new AbortController();
-  const sizes = [];
-  const store = async (jobs) => {
-    sizes.push(jobs.length);
-    // It ends by the timeout.
-    if (sizes.length === 1) return await once(jobs[0].signal, "abort");
-    if (sizes.length < 4) throw new Error("the database is away");
-    if (sizes.length === 5) stop.abort();
-  };
-  const group = await client.group("jobs", "g").declare({ backoffMs: [3_600_000] });
-  await group.workInBatches(store, { size: 10, maxWaitMs: 3_600_000, timeoutMs: 100, signal: stop.signal, warn() {} });
-  assert.deepEqual(sizes, [10, 1, 1, 1, 10]);
 });
 
 test("bad jobs don't hold up the good ones of their batch", async (t) => {

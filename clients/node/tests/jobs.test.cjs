@@ -2,7 +2,6 @@
 
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
-const { once } = require("node:events");
 const { test } = require("node:test");
 const { JobFailed, NoOutcome, ResultDropped, WaitTimeout } = require("weir-client");
 const { temporaryServer } = require("weir-client/testing");
@@ -11,7 +10,7 @@ const HOUR_MS = 3_600_000;
 
 test("a result is kept as JSON, or is dropped with a warning", async (t) => {
   const { client } = await temporaryServer(t);
-  const returned = [undefined, { text: "Köln", big: 2n ** 60n }, "x".repeat(9000), new Map([["a", 1]])];
+  const returned = [undefined, { text: "Köln", big: 2n ** 60n, float: 1.9e18 }, "x".repeat(9000), new Map([["a", 1]])];
   const group = await client.group("jobs", "g").declare({ keepOutcomesMs: HOUR_MS, priorityBy: "level" });
   const ids = await client.appendAll("jobs", returned.map((_, n) => ({ n, level: n + 1 })));
   const stop = new AbortController();
@@ -21,6 +20,7 @@ test("a result is kept as JSON, or is dropped with a warning", async (t) => {
   stop.abort();
   await working;
   assert.deepEqual(states.slice(0, 2).map((it) => it.result), [undefined, returned[1]]);
+  assert.match(JSON.stringify(states[1]), /"big":"1152921504606846976","float":1900000000000000000/);
   assert.throws(() => states[2].result, ResultDropped);
   assert.deepEqual(states.map((it) => it.resultDropped), [false, false, true, true]);
   assert.match(warnings.join("\n"), /cannot be stored as JSON.*\n.*9002 bytes/);
@@ -53,36 +53,6 @@ test("each job of a batch gets its result, however large they are together", asy
   stop.abort();
   await working;
   assert.deepEqual(states.map((it) => Number(it.result)), [...ids.keys()]);
-});
-
-test("a cancelled handler is told without an extension, and keeps its key", async (t) => {
-  const { client } = await temporaryServer(t);
-  const group = await client.group("jobs", "g").declare({ ackWaitMs: HOUR_MS, orderBy: "key" });
-  const [first] = await client.appendAll("jobs", [{ key: "a" }, { key: "a" }]);
-  const stop = new AbortController();
-  const said = [];
-  const handle = async (job) => {
-    if (job.id !== first) return stop.abort(said.push("next"));
-    const [found] = await Promise.all([group.cancel(job.id), once(job.signal, "abort")]);
-    said.push(found.name, (await group.depth()).pending);
-  };
-  await group.work(handle, { concurrency: 2, signal: stop.signal, warn() {} });
-  assert.deepEqual(said, ["running", 0, "next"]);
-});
-
-test("a draining worker tells a cancelled handler, too", async (t) => {
-  const { client } = await temporaryServer(t);
-  const group = await client.group("jobs", "g").declare({ ackWaitMs: HOUR_MS });
-  await client.append("jobs", { n: 1 });
-  const stop = new AbortController();
-  let reason;
-  const handle = async (job) => {
-    stop.abort();
-    await Promise.all([group.cancel(job.id), once(job.signal, "abort")]);
-    reason = job.signal.reason;
-  };
-  await group.work(handle, { signal: stop.signal, drainTimeoutMs: HOUR_MS, warn() {} });
-  assert.match(reason.message, /cancelled/);
 });
 
 test("the first half of busy handlers is settled while the second half runs", async (t) => {

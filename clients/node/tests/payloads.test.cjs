@@ -4,7 +4,9 @@ const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
 const { test } = require("node:test");
 const { makeJob, temporaryServer } = require("weir-client/testing");
+const v = require("valibot");
 const { z } = require("zod");
+const { z: z3 } = require("zod/v3");
 
 const Line = z.object({ text: z.string(), big: z.bigint(), at: z.date().nullable() });
 const members = { text: z.string(), count: z.int(), big: z.bigint(), ratio: z.number(), paid: z.boolean(), at: z.date() };
@@ -78,6 +80,19 @@ test("no variant of a union is taken for an earlier one", async (t) => {
   await assert.rejects(events.append({ euros: 30, reason: "late" }), /reason: .* give each variant a tag/);
   await client.append("s", { euros: 30, reason: "late" });
   await assert.rejects(events.last(), /give each variant a tag/);
+});
+
+test("a union whose type is unknown drops no member", async (t) => {
+  const { client } = await temporaryServer(t);
+  const ofZod = z3.lazy(() => z3.union([z3.object({ euros: z3.number() }), z3.object({ euros: z3.number(), reason: z3.string() })]));
+  const ofValibot = v.lazy(() => v.union([v.object({ euros: v.number() }), v.object({ euros: v.number(), reason: v.string() })]));
+  const opaque = { "~standard": { validate: ofValibot["~standard"].validate } };
+  for (const schema of [ofZod, ofValibot, opaque]) {
+    const events = client.stream("s", schema);
+    await assert.rejects(events.append({ euros: 30, reason: "late" }), /reason: .* give each variant.* a tag/);
+    await events.append({ euros: 30 });
+    assert.deepEqual((await events.last()).data, { euros: 30 });
+  }
 });
 
 test("a follower can pass an entry of another type, and end at a member's exact value", async (t) => {

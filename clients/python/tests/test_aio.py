@@ -204,6 +204,24 @@ print(*outcomes)
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "RuntimeError(\"weir.aio can't work\n"
 
 
+def test_a_child_ends_although_it_collects_the_closed_client_of_its_parent(weir_server: Server) -> None:
+    program = f"""
+import asyncio, contextlib, gc, os, weir
+async def use():
+    async with weir.aio.Client({weir_server.grpc!r}) as client:
+        await client.last("jobs")
+gc.disable()
+asyncio.run(use())
+if os.fork() == 0:
+    with contextlib.suppress(RuntimeError):
+        asyncio.run(use())
+    gc.collect()
+else:
+    print(os.wait()[1])
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120) == "0\n"
+
+
 def test_the_first_half_of_busy_handlers_is_settled_while_the_second_half_runs(weir_server: Server, weir_client: weir.Client) -> None:
     blocking_group = weir_client.group("jobs", "g").declare()
     weir_client.append_all("jobs", [{"n": n} for n in range(16)])

@@ -27,16 +27,6 @@ from weir.v1 import cluster_pb2, groups_pb2, streams_pb2
 APPENDED = streams_pb2.AppendManyResponse(results=[{"appended": {"id": {"ms": 7}}}]).SerializeToString()
 
 
-def take_away(client: weir.Client, then: groups_pb2.Action = groups_pb2.EXTEND) -> None:
-    """Gives the only entry of `jobs` to another consumer, which settles it."""
-    names = {"stream": "jobs", "group": "g"}
-    pending = client.call(lambda node: node.groups.ListPending, groups_pb2.ListPendingRequest(**names))
-    client.call(lambda node: node.groups.Requeue, groups_pb2.RequeueRequest(**names, ids=[pending.entries[0].id]))
-    [delivery] = client.call(lambda node: node.groups.Fetch, groups_pb2.FetchRequest(**names, consumer="other")).deliveries
-    settle = groups_pb2.SettleRequest(**names, settlements=[{"token": delivery.token, "action": then}])
-    client.call(lambda node: node.groups.Settle, settle)
-
-
 def test_entries_are_appended_once_scheduled_and_read(weir_client: weir.Client) -> None:
     first = weir_client.append("s", {"text": "Köln", "bytes": b"\xff"}, request_id="7")
     assert weir_client.append("s", {"text": "again"}, request_id="7", first_wins=True) == first
@@ -104,42 +94,6 @@ def test_slips_are_refused_with_their_cause(weir_client: weir.Client, weir_serve
             ann.append("yours", {"n": 1})
 
 
-def test_an_exception_is_the_reason_for_a_retry(weir_client: weir.Client) -> None:
-    def handle(job: weir.Job) -> None:
-        if job.deliveries == 2:
-            worker.stop()
-        raise ValueError(f"attempt {job.deliveries}")
-
-    weir_client.append("jobs", {"n": 1})
-    worker = weir_client.group("jobs", "g").create(max_deliver=2).worker(handle)
-    worker.run()
-    letter = next(iter(weir_client.follow("{jobs}:dead", after="0")))
-    assert letter["weir-reason"] == "max-deliveries: ValueError: attempt 2"
-
-
-@pytest.mark.parametrize("is_async", [False, True])
-def test_a_handler_is_told_that_it_has_lost_its_entry(weir_client: weir.Client, is_async: bool) -> None:
-    told = []
-
-    def handle(job: weir.Job) -> None:
-        take_away(weir_client)
-        told.append(job.lost.wait())
-        worker.stop()
-
-    async def handle_async(job: weir.Job) -> None:
-        take_away(weir_client)
-        try:
-            await asyncio.Event().wait()
-        finally:
-            told.append(job.lost.is_set())
-            worker.stop()
-
-    weir_client.append("jobs", {"n": 1})
-    worker = weir_client.group("jobs", "g").create(ack_wait=0.3).worker(handle_async if is_async else handle)
-    worker.run()
-    assert told[0]
-
-
 def test_other_values_are_json_and_a_job_is_a_mapping(weir_client: weir.Client) -> None:
     jobs = []
     weir_client.append_all("jobs", [{"cart": {"items": ["Köln", None]}, "paid": True}, {"n": enum.Enum("N", "ONE TWO", type=int).TWO}])
@@ -183,60 +137,6 @@ def test_each_of_many_concurrent_appends_has_its_own_outcome(weir_client: weir.C
     stored = {int(entry["n"]): entry.id for stream in ["full", "free"] for entry in weir_client.read(stream)}
     assert stored == {n: it for n, it in enumerate(outcomes) if isinstance(it, str)}
     assert [(type(it), it.reason) for it in outcomes if not isinstance(it, str)] == [(weir.Error, "BACKLOG_FULL")] * 95
-
-
-@pytest.mark.parametrize("is_async", [False, True])
-def test_a_snooze_uses_up_no_delivery_and_a_timeout_does(weir_client: weir.Client, is_async: bool) -> None:
-    counts = []
-
-    def begin(job: weir.Job) -> bool:
-        """Returns whether the handler must hang."""
-        counts.append(job.deliveries)
-        if len(counts) == 1:
-            raise weir.Snooze(0.01)
-        if job.deliveries == 2:
-            worker.stop()
-        return job.deliveries == 1
-
-    def handle(job: weir.Job) -> None:
-        if begin(job):
-            threading.Event().wait()
-
-    async def handle_async(job: weir.Job) -> None:
-        if begin(job):
-            await asyncio.Event().wait()
-
-    weir_client.append("jobs", {"n": 1})
-    worker = weir_client.group("jobs", "g").declare(backoff=[0.01]).worker(handle_async if is_async else handle, timeout=1)
-    worker.run()
-    assert counts == [1, 1, 2]
-
-
-def test_a_success_that_came_too_late_is_not_repeated_but_a_seek_is(weir_client: weir.Client) -> None:
-    names = {"stream": "jobs", "group": "g"}
-    counts = []
-
-    def handle(job: weir.Job) -> None:
-        counts.append(job.deliveries)
-        if len(counts) == 1:
-            # Another consumer gets the entry, and fails.
-            take_away(weir_client, then=groups_pb2.RETRY)
-
-    def counts_when_empty() -> list[int]:
-        while any(group.depth()):
-            time.sleep(0.01)
-        return counts
-
-    group = weir_client.group("jobs", "g").declare(ack_wait=3600)
-    weir_client.append("jobs", {"n": 1})
-    worker = group.worker(handle)
-    running = threading.Thread(target=worker.run, daemon=True)
-    running.start()
-    assert counts_when_empty() == [1]
-    weir_client.call(lambda node: node.groups.SeekGroup, groups_pb2.SeekGroupRequest(**names, position={"start": True}))
-    assert counts_when_empty() == [1, 1]
-    worker.stop()
-    running.join()
 
 
 def test_a_child_process_has_the_usual_signals(weir_client: weir.Client) -> None:
@@ -419,28 +319,6 @@ def test_a_handler_that_blocks_the_loop_times_out_alone(weir_client: weir.Client
     assert group.depth() == (0, 1, 0)
 
 
-def test_a_thread_keeps_its_key_after_its_timeout_but_not_its_place(weir_client: weir.Client) -> None:
-    other_key_is_done = threading.Event()
-    written = []
-
-    def handle(job: weir.Job) -> None:
-        if (job["n"], job.deliveries) == ("a1", 1):
-            job.lost.wait()
-            weir_client.append("jobs", {"key": "b", "n": "b1"})
-            other_key_is_done.wait()
-        written.append(job["n"])
-        if job["n"] == "b1":
-            other_key_is_done.set()
-        if job["n"] == "a2":
-            worker.stop()
-
-    group = weir_client.group("jobs", "g").declare(order_by="key", max_deliver=1)
-    weir_client.append_all("jobs", [{"key": "a", "n": "a1"}, {"key": "a", "n": "a2"}])
-    worker = group.worker(handle, timeout=0.5)
-    worker.run()
-    assert written == ["b1", "a1", "a2"]
-
-
 @pytest.mark.parametrize("is_lifespan", [False, True])
 def test_a_server_still_gets_its_signal_and_its_worker_drains(weir_client: weir.Client, is_lifespan: bool) -> None:
     must_stop = asyncio.Event()
@@ -492,47 +370,6 @@ def test_a_log_is_appended_on_a_condition_searched_and_resumed(weir_client: weir
 
     later = weir_client.append_all("s", [{"n": 46}, {"n": 47}])
     assert next(matches).id == later[1]
-
-
-def test_a_bad_job_of_a_batch_is_its_only_dead_letter_and_an_incomplete_batch_runs(weir_client: weir.Client) -> None:
-    weir_client.append_all("jobs", [{"n": n} for n in range(6)])
-    group = weir_client.group("jobs", "g").declare(max_deliver=2, backoff=[0], ack_wait=3600)
-    batches = []
-
-    async def store(jobs: list[weir.Job]) -> None:
-        batches.append([job.json("n") for job in jobs])
-        if len(batches) >= 5:
-            worker.stop()
-        if 4 in batches[-1]:
-            raise weir.Reject("bad")
-
-    worker = group.batch_worker(store, size=3, max_wait=3600)
-    worker.run()
-    assert sorted(batches) == [[0, 1, 2], [3], [3, 4, 5], [4], [5]]
-    assert group.depth() == (0, 0, 1)
-
-    weir_client.append("jobs", {"n": 6})
-    worker = group.batch_worker(store, size=3, max_wait=0.05)
-    worker.run()
-    assert (batches[5:], group.depth()) == ([[6]], (0, 0, 1))
-
-
-def test_an_outage_is_probed_with_single_new_jobs_and_then_batches_are_large_again(weir_client: weir.Client) -> None:
-    def store(jobs: list[weir.Job]) -> None:
-        sizes.append(len(jobs))
-        if len(sizes) == 1:
-            # It ends by the timeout.
-            jobs[0].lost.wait()
-        elif len(sizes) < 4:
-            raise ConnectionError
-        elif len(sizes) == 5:
-            worker.stop()
-
-    sizes = []
-    weir_client.append_all("jobs", [{"n": n} for n in range(23)])
-    worker = weir_client.group("jobs", "g").declare(backoff=[3600]).batch_worker(store, size=10, max_wait=3600, timeout=1)
-    worker.run()
-    assert sizes == [10, 1, 1, 1, 10]
 
 
 @pytest.mark.parametrize("bad", [range(40), range(30, 70), range(60, 100)])

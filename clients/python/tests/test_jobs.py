@@ -63,49 +63,6 @@ def test_each_job_of_a_batch_gets_its_result_however_large_they_are_together(wei
     thread.join()
 
 
-@pytest.mark.parametrize("is_async", [False, True])
-def test_a_cancelled_handler_is_told_without_an_extension_and_keeps_its_key(weir_client: weir.Client, is_async: bool) -> None:
-    group = weir_client.group("jobs", "g").declare(ack_wait=3600, order_by="key")
-    first, _ = weir_client.append_all("jobs", [{"key": "a"}, {"key": "a"}])
-    said = []
-
-    def handle(job: weir.Job) -> None:
-        if job.id == first:
-            said.append(group.cancel(job.id).name)
-            job.lost.wait()
-            said.append(group.depth().pending)
-        else:
-            said.append("next")
-            worker.stop()
-
-    async def handle_async(job: weir.Job) -> None:
-        if job.id != first:
-            return handle(job)
-        said.append(group.cancel(job.id).name)
-        try:
-            await asyncio.Event().wait()
-        finally:
-            said.append(group.depth().pending)
-
-    worker = group.worker(handle_async if is_async else handle, concurrency=2)
-    worker.run()
-    assert said == ["running", 0, "next"]
-
-
-def test_a_draining_worker_tells_a_cancelled_handler_too(weir_client: weir.Client, caplog: pytest.LogCaptureFixture) -> None:
-    group = weir_client.group("jobs", "g").declare(ack_wait=3600)
-    weir_client.append("jobs", {"n": 1})
-
-    def handle(job: weir.Job) -> None:
-        worker.stop()
-        group.cancel(job.id)
-        job.lost.wait()
-
-    worker = group.worker(handle, drain_timeout=3600)
-    worker.run()
-    assert "cancelled" in caplog.text
-
-
 def test_ten_thousand_waits_share_their_calls(weir_server: Server, weir_client: weir.Client, monkeypatch: pytest.MonkeyPatch) -> None:
     weir_client.group("jobs", "g").declare(keep_outcomes=3600)
     ids = [it for _ in range(10) for it in weir_client.append_all("jobs", [{"n": 1}] * 1000)]

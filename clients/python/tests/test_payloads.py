@@ -150,3 +150,12 @@ def test_an_entry_of_another_type_fails_alone_with_its_reason(weir_client: weir.
     orders.append(Order())
     work_until_empty(orders.group("g"), reject)
     assert weir_client.stream("{orders}:dead", Order).last().data == Order()
+
+
+def test_a_missing_member_gets_its_default_although_the_schema_calls_it_required(weir_client: weir.Client) -> None:
+    class Mail(pydantic.BaseModel, json_schema_serialization_defaults_required=True):
+        to: str
+        copies: int | None = 3
+
+    weir_client.append("mails", {"to": "ann"})
+    assert weir_client.stream("mails", Mail).last().data == Mail(to="ann", copies=3)

@@ -8,16 +8,14 @@ use weir_client::{Append, Client, Error, Range};
 #[tokio::main(flavor = "current_thread")]
 #[expect(clippy::print_stdout, reason = "the example prints its results")]
 async fn main() -> Result<(), Error> {
-    let nodes = std::env::var("WEIR_NODE")
-        .unwrap_or_else(|_| "127.0.0.1:6381,127.0.0.1:6391,127.0.0.1:6401".to_owned());
-    let client = Client::connect(nodes.split(','))?;
+    let client = Client::from_env()?;
 
     // Append one entry. The call returns when the entry is on disk on a majority of the replicas.
     let first = client.append(Append::to("hello").field("text", "good morning")).await?;
     println!("appended {first}");
 
     // Append many entries without waiting for each one. The results arrive in order.
-    let entries = (1..=1000).map(|number| Append::to("hello").field("number", number.to_string()));
+    let entries = (1..=1000).map(|number| Append::to("hello").field("number", number));
     let mut results = client.append_many(futures::stream::iter(entries));
     let mut last = first;
     while let Some(result) = results.next().await {

@@ -6,8 +6,7 @@ use weir_proto::v1;
 use crate::call::{Route, method};
 use crate::cluster::{FORMAT_APPLICATIONS, FORMAT_QUEUES};
 use crate::entry::{Fields, field_messages};
-use crate::error::Effect;
-use crate::{Client, Conditions, EntryId, Error, random};
+use crate::{Client, Conditions, EntryId, Error, IntoBytes, random};
 
 /// The producer of all random request ids. A stream bounds the ids of each producer, so these never crowd out others.
 const SHARED_PRODUCER: &str = "weir-client";
@@ -22,16 +21,17 @@ pub struct AppendAll {
 
 impl AppendAll {
     /// Creates an append to `stream` that has no entries yet.
-    pub fn to(stream: impl Into<Bytes>) -> Self {
-        Self { stream: stream.into(), entries: Vec::new() }
+    pub fn to(stream: impl IntoBytes) -> Self {
+        Self { stream: stream.into_bytes(), entries: Vec::new() }
     }
 
     /// Adds an entry with these names and values.
-    pub fn entry<N: Into<Bytes>, V: Into<Bytes>>(
+    pub fn entry<N: IntoBytes, V: IntoBytes>(
         mut self,
         fields: impl IntoIterator<Item = (N, V)>,
     ) -> Self {
-        let fields = fields.into_iter().map(|(name, value)| (name.into(), value.into()));
+        let fields =
+            fields.into_iter().map(|(name, value)| (name.into_bytes(), value.into_bytes()));
         self.entries.push(fields.collect());
         self
     }
@@ -78,14 +78,13 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::Refused`] with the reason `LAST_ID_DIFFERS` has the `stream` and its `last_id` in its metadata.
-    /// [`Error::Unknown`]: either all entries were appended, or none.
+    /// [`Error::Unknown`]: either all entries were appended, or none. Its metadata has the `producer` and the `request_id`
+    /// with which [`AppendMulti::once`] repeats the call.
     pub async fn append_multi(&self, multi: AppendMulti) -> Result<Vec<Vec<EntryId>>, Error> {
         self.require_format(FORMAT_APPLICATIONS).await?;
         let AppendMulti { mut appends, conditions } = multi;
         let first_wins = conditions.first_wins;
-        let (producer, request_id) = conditions
-            .into_request()?
-            .unwrap_or_else(|| (SHARED_PRODUCER.to_owned(), random::name()));
+        let (producer, request_id) = request_of(conditions)?;
         let streams = Vec::from_iter(appends.iter().map(|(it, _)| &it.stream[..])).join(&b',');
         let route =
             appends.first().map_or(Route::AnyNode, |(it, _)| Route::LeaderOf(it.stream.clone()));
@@ -99,21 +98,27 @@ impl Client {
             last_id: last_id.map(Into::into),
             ..Default::default()
         });
-        let message =
-            v1::AppendMultiRequest { appends: appends.collect(), producer, request_id, first_wins };
+        let message = v1::AppendMultiRequest {
+            appends: appends.collect(),
+            producer: producer.clone(),
+            request_id: request_id.clone(),
+            first_wins,
+        };
+        let response = self.idempotent_on(route, message, method!(streams, append_multi)).await;
         let response =
-            span.end(self.idempotent_on(route, message, method!(streams, append_multi)).await)?;
+            span.end(response.map_err(|it| it.with_request_id(&producer, &request_id)))?;
         let mut ids = response.ids.into_iter().map(EntryId::from);
         Ok(counts.into_iter().map(|count| ids.by_ref().take(count).collect()).collect())
     }
 
     /// Appends all entries if the conditions hold, and otherwise none. Returns their ids, which are
-    /// consecutive. With [`Conditions::once`], the client repeats the request when a node fails.
+    /// consecutive. They are stored once even if a node fails meanwhile.
     ///
     /// # Errors
     ///
     /// [`Error::Refused`] with the reason `LAST_ID_DIFFERS` has the actual `last_id` in its metadata.
-    /// [`Error::Unknown`]: either all entries were appended, or none.
+    /// [`Error::Unknown`]: either all entries were appended, or none. Its metadata has the `producer` and the `request_id`
+    /// with which [`Conditions::once`] repeats the call.
     pub async fn append_all(
         &self,
         mut append: AppendAll,
@@ -129,17 +134,21 @@ impl Client {
             first_wins: conditions.first_wins,
             ..Default::default()
         };
-        let response = match conditions.into_request()? {
-            None => {
-                self.unary_on(route, Effect::Write, message, method!(streams, append_all)).await
-            }
-            Some((producer, request_id)) => {
-                let message = v1::AppendAllRequest { producer, request_id, ..message };
-                self.idempotent_on(route, message, method!(streams, append_all)).await
-            }
+        let (producer, request_id) = request_of(conditions)?;
+        let message = v1::AppendAllRequest {
+            producer: producer.clone(),
+            request_id: request_id.clone(),
+            ..message
         };
+        let response = self.idempotent_on(route, message, method!(streams, append_all)).await;
+        let response = response.map_err(|it| it.with_request_id(&producer, &request_id));
         Ok(span.end(response)?.ids.into_iter().map(EntryId::from).collect())
     }
+}
+
+/// The caller's producer and request id, or else random ones.
+fn request_of(conditions: Conditions) -> Result<(String, String), Error> {
+    Ok(conditions.into_request()?.unwrap_or_else(|| (SHARED_PRODUCER.to_owned(), random::name())))
 }
 
 fn new_entries(entries: Vec<Fields>) -> Vec<v1::NewEntry> {

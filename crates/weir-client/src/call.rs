@@ -12,7 +12,7 @@ use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, next_step};
 use crate::heartbeat::Heartbeats;
 use crate::shared_reads::{Read, ReadResult};
-use crate::{Append, Client, Description, Detail, EntryId, Error, limits};
+use crate::{Client, Description, Detail, Error, IntoBytes, limits};
 
 /// The closure that sends a request to one method of a node's service.
 macro_rules! method {
@@ -32,28 +32,14 @@ pub(crate) enum Route {
 }
 
 impl Client {
-    /// Appends one entry and returns its id. The entry is then on disk on a majority of the
-    /// shard's replicas.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Unknown`]: the entry may have been appended. After any other error it was not.
-    pub async fn append(&self, mut append: Append) -> Result<EntryId, Error> {
-        let span = self.tracing().sending(&append.stream, [&mut append.fields]);
-        let route = Route::LeaderOf(append.stream.clone());
-        let message = weir_proto::v1::AppendRequest::from(append);
-        let response = self.unary_on(route, Effect::Write, message, method!(streams, append));
-        Ok(span.end(response.await)?.id.unwrap_or_default().into())
-    }
-
     /// Returns the length, ids, groups and shard of a stream.
     ///
     /// # Errors
     ///
     /// [`Error::NotFound`] if the stream does not exist.
-    pub async fn describe(&self, stream: impl Into<Bytes>) -> Result<Description, Error> {
+    pub async fn describe(&self, stream: impl IntoBytes) -> Result<Description, Error> {
         let message =
-            weir_proto::v1::DescribeRequest { stream: stream.into(), ..Default::default() };
+            weir_proto::v1::DescribeRequest { stream: stream.into_bytes(), ..Default::default() };
         let shared = self.read_shared(&message.stream, Read::Describe(message.clone()));
         if let Some(ReadResult::Describe(response)) = shared.await? {
             return Ok(response.into());

@@ -1,11 +1,11 @@
-//! Conditional appends: those that happen at most once, or only if the stream has a given last id.
+//! Single appends, and their conditions: that they happen at most once, or only if the stream has a given last id.
 
 use weir_proto::v1;
 
 use crate::call::{Route, method};
 use crate::cluster::FORMAT_CONDITIONS;
 use crate::error::Effect;
-use crate::{Append, Client, Detail, EntryId, Error};
+use crate::{Append, Client, Detail, EntryId, Error, IdChoice};
 
 /// The conditions of an append. The default has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,6 +49,25 @@ impl Conditions {
 }
 
 impl Client {
+    /// Appends one entry and returns its id. The entry is then on disk on a majority of the shard's replicas. As with a
+    /// [`Producer`](crate::Producer), it is stored once even if a node fails meanwhile, and dropping the future withdraws
+    /// nothing. Only an entry with an id of your own is never sent again.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Unknown`]: the entry may have been appended. Its metadata has the `producer` and the `request_id` with which
+    /// [`Client::append_once`] repeats it. After any other error it was not appended.
+    pub async fn append(&self, append: Append) -> Result<EntryId, Error> {
+        if append.id == IdChoice::Auto {
+            match self.own_producer().append(append.clone()).await {
+                // Until its upgrade is finished, such a cluster has no request ids.
+                Err(Error::Refused(detail)) if detail.reason == "FORMAT_TOO_OLD" => {}
+                appended => return appended,
+            }
+        }
+        self.append_alone(append, Conditions::default()).await
+    }
+
     /// Appends an entry once, however often the request is repeated. The client therefore repeats it
     /// by itself when a node fails.
     ///
@@ -72,10 +91,22 @@ impl Client {
     /// `FORMAT_TOO_OLD`: nodes of this cluster would ignore the conditions, so nothing was sent.
     pub async fn append_if(
         &self,
+        append: Append,
+        conditions: Conditions,
+    ) -> Result<EntryId, Error> {
+        if conditions.request.is_none() && append.id == IdChoice::Auto {
+            return self.own_producer().queue(append, conditions.last_id).await;
+        }
+        self.require_format(FORMAT_CONDITIONS).await?;
+        self.append_alone(append, conditions).await
+    }
+
+    /// Sends an append that the client's producer cannot number, because it has an id or a request id.
+    async fn append_alone(
+        &self,
         mut append: Append,
         conditions: Conditions,
     ) -> Result<EntryId, Error> {
-        self.require_format(FORMAT_CONDITIONS).await?;
         let span = self.tracing().sending(&append.stream, [&mut append.fields]);
         let route = Route::LeaderOf(append.stream.clone());
         let message = v1::AppendRequest {

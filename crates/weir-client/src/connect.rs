@@ -5,12 +5,13 @@ mod clusters;
 mod leaders;
 mod methods;
 mod provider;
+mod resolver;
 mod routing;
 mod tls;
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base64::Engine;
@@ -30,11 +31,12 @@ use crate::gate::Gates;
 use crate::shared_reads::SharedReads;
 use crate::spans::Tracing;
 use crate::wait_queues::WaitQueues;
-use crate::{Error, limits};
+use crate::{Error, Producer, limits};
 use clusters::{KnownClusters, NodeChannel};
 pub(crate) use leaders::Leader;
 use leaders::Leaders;
 use methods::KnownMethods;
+use resolver::Resolver;
 
 /// The most tails, ranges and consumers on one connection. By default, HAProxy allows 100 calls, and nginx 128.
 const OPEN_CALLS_MAX: usize = 64;
@@ -45,10 +47,14 @@ const KEPT_CONNECTIONS: usize = 32;
 /// A client of a Weir cluster. Clones are cheap and share its connections. It opens a further connection for each 64
 /// tails, ranges and consumers. Appends, consumers and small reads go to the leader of their stream, if the client has its address.
 #[derive(Clone)]
-pub struct Client(pub(crate) Arc<Inner>);
+pub struct Client(
+    pub(crate) Arc<Inner>,
+    /// The queue of [`Client::append`]. Its task holds `Inner`, and ends when this is dropped.
+    pub(crate) Arc<OnceLock<Producer>>,
+);
 
 /// The options of a new [`Client`].
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Builder {
     addresses: Vec<String>,
     password: Option<String>,
@@ -87,6 +93,7 @@ struct Node {
     /// The first one also carries the unary calls. Each open call holds a reference to its connection.
     connections: Vec<Arc<Channel>>,
     opened: Instant,
+    resolver: Resolver,
 }
 
 /// The node that a call was sent to. After a failure the call passes it to [`Client::leave`].
@@ -170,7 +177,7 @@ impl Builder {
         let known = self
             .addresses
             .iter()
-            .map(|address| Node::new(address, self.tls.as_ref(), turn))
+            .map(|address| Node::new(address, self.tls.as_ref(), turn, Resolver::default()))
             .collect::<Result<Vec<_>, _>>()?;
         if known.is_empty() {
             return Err(Error::Address(String::new()));
@@ -184,7 +191,7 @@ impl Builder {
         };
         let authorization = authorization.as_deref().map(secret_header).transpose()?;
         let nodes = Mutex::new(Nodes { known, current: 0 });
-        Ok(Client(Arc::new(Inner {
+        let inner = Inner {
             nodes,
             clusters: Arc::default(),
             leaders: Arc::new(Mutex::new(Leaders::new(self.addresses.len()))),
@@ -197,7 +204,8 @@ impl Builder {
             shared_reads: SharedReads::default(),
             builder: self,
             runtime: Handle::current(),
-        })))
+        };
+        Ok(Client(Arc::new(inner), Arc::default()))
     }
 }
 
@@ -212,13 +220,17 @@ fn secret_header(text: &str) -> Result<MetadataValue<Ascii>, Error> {
 impl Node {
     /// Creates a node whose connection opens on first use. `turn` is the node's share of a call's timeout. It
     /// determines the extra time allowed for a TLS handshake.
-    fn new(address: &str, tls: Option<&tls::Settings>, turn: Duration) -> Result<Self, Error> {
+    fn new(
+        address: &str,
+        tls: Option<&tls::Settings>,
+        turn: Duration,
+        resolver: Resolver,
+    ) -> Result<Self, Error> {
         let invalid = || Error::Address(address.to_owned());
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
         port.ok_or_else(invalid)?;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|_| invalid())?
-            .tcp_nodelay(true)
             .http2_keep_alive_interval(limits::KEEPALIVE_INTERVAL)
             .keep_alive_timeout(limits::KEEPALIVE_TIMEOUT)
             .initial_stream_window_size(limits::WINDOW_BYTES)
@@ -227,10 +239,10 @@ impl Node {
             // closes the connection after 1,024 of them by default.
             .http2_max_local_error_reset_streams(None::<usize>);
         let channel = match tls {
-            None => endpoint.connect_timeout(limits::CONNECT_TIMEOUT).connect_lazy(),
+            None => endpoint.connect_with_connector_lazy(resolver.connector()),
             Some(tls) => {
                 let host = endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']);
-                let connector = tls.connector(host)?;
+                let connector = tls.connector(host, &resolver)?;
                 // The endpoint itself says `http`, so that tonic adds no TLS of its own.
                 let origin = format!("https://{address}").parse().map_err(|_| invalid())?;
                 // With a connector of our own, tonic's timeout includes the handshake.
@@ -245,6 +257,7 @@ impl Node {
             address: address.to_owned(),
             connections: vec![Arc::new(channel)],
             opened: Instant::now(),
+            resolver,
         })
     }
 }
@@ -277,9 +290,18 @@ impl Client {
     ///
     /// If the address is not `host:port`.
     pub fn only(&self, address: impl Into<String>) -> Result<Self, Error> {
-        let only = Builder { addresses: vec![address.into()], ..self.0.builder.clone() }.build()?;
-        *only.0.clusters.lock() = self.0.clusters.lock().clone();
-        Ok(only)
+        self.rebuilt(Builder { addresses: vec![address.into()], ..self.0.builder.clone() })
+    }
+
+    /// A client like this one, with connections on the current runtime.
+    pub(crate) fn on_this_runtime(&self) -> Result<Self, Error> {
+        self.rebuilt(self.0.builder.clone())
+    }
+
+    fn rebuilt(&self, builder: Builder) -> Result<Self, Error> {
+        let client = builder.build()?;
+        *client.0.clusters.lock() = self.0.clusters.lock().clone();
+        Ok(client)
     }
 
     /// The id of the cluster that has answered last; `None` before the first answer, and with nodes of
@@ -338,13 +360,17 @@ impl Client {
         node.connections.extract_if(spare, |it| calls_count(it) == 0).for_each(drop);
         let with_room = node.connections.iter().position(|it| calls_count(it) < OPEN_CALLS_MAX);
         if with_room.is_none()
-            && let Some(another) = self.connect_again(&node.address)
+            && let Some(another) = self.connect_again(node)
         {
             node.connections.extend(another.connections);
         }
         let connection = node.connections[with_room.unwrap_or(node.connections.len() - 1)].clone();
         let channel = self.node_channel(&nodes, chosen.index, &connection);
         ChosenNode { index: chosen.index, channel, _connection: Some(connection) }
+    }
+
+    pub(crate) fn address_of(&self, node: &ChosenNode) -> &str {
+        &self.0.builder.addresses[node.index]
     }
 
     pub(crate) fn nodes_count(&self) -> usize {
@@ -373,7 +399,7 @@ impl Client {
     /// under way keep the old connection.
     fn reconnect(&self, node: &mut Node) {
         if node.opened.elapsed() >= limits::RECONNECT_AFTER
-            && let Some(new) = self.connect_again(&node.address)
+            && let Some(new) = self.connect_again(node)
         {
             *node = new;
         }
@@ -383,11 +409,11 @@ impl Client {
         self.0.builder.tracing
     }
 
-    /// The node at `address`, with a new connection. `None` only for an address that [`Builder::build`] refuses.
-    fn connect_again(&self, address: &str) -> Option<Node> {
+    /// The same node, with a new connection. `None` only for an address that [`Builder::build`] refuses.
+    fn connect_again(&self, node: &Node) -> Option<Node> {
         let _runtime = self.0.runtime.enter();
         let turn = limits::turn(self.0.timeout, self.0.builder.addresses.len());
-        Node::new(address, self.0.builder.tls.as_ref(), turn).ok()
+        Node::new(&node.address, self.0.builder.tls.as_ref(), turn, node.resolver.clone()).ok()
     }
 
     /// A gRPC request with the client's password.
@@ -427,5 +453,17 @@ impl ChosenNode {
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").field("addresses", &self.0.builder.addresses).finish()
+    }
+}
+
+/// Leaves out the password and the private key.
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder")
+            .field("addresses", &self.addresses)
+            .field("user", &self.user)
+            .field("uses_tls", &self.tls.is_some())
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
     }
 }

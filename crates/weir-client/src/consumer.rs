@@ -1,16 +1,19 @@
 //! `Consumer`: the deliveries of a group as a stream, limited by credit.
 
 mod held;
+mod outbox;
 mod task;
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures::Stream;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::{ConsumerGroup, Delivery, Detail, Error};
+pub(crate) use held::Lease;
+pub(crate) use outbox::Outbox;
 
 /// The name of a [`Consumer`], and its credit: how much it may hold in unsettled deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,12 +54,19 @@ impl ConsumerOptions {
 /// A stream of deliveries. If a node fails, the consumer continues at another one, and its deliveries
 /// stay valid. The stream ends after its first error.
 ///
-/// Dropping the consumer stops it as [`Consumer::close`] does, for as long as the runtime lives.
+/// Dropping the consumer stops it as [`Consumer::close`] does.
 #[derive(Debug)]
 pub struct Consumer {
     /// The deliveries that the application has yet to take. The consumer's credit bounds this queue.
     deliveries: mpsc::UnboundedReceiver<Result<Delivery, Error>>,
     task: JoinHandle<Result<(), Error>>,
+}
+
+/// What a consumer does if no node answers for the client's timeout.
+pub(crate) enum InOutage {
+    Fail,
+    /// It goes on trying until the client's timeout after the sender of this receiver is dropped.
+    WaitWhileHeld(oneshot::Receiver<()>),
 }
 
 impl ConsumerGroup {
@@ -66,8 +76,13 @@ impl ConsumerGroup {
     ///
     /// Outside a tokio runtime.
     pub fn consume(&self, options: ConsumerOptions) -> Consumer {
+        self.consume_with(options, InOutage::Fail)
+    }
+
+    pub(crate) fn consume_with(&self, options: ConsumerOptions, in_outage: InOutage) -> Consumer {
         let (sender, deliveries) = mpsc::unbounded_channel();
-        Consumer { deliveries, task: tokio::spawn(task::run(self.clone(), options, sender)) }
+        let task = tokio::spawn(task::run(self.clone(), options, in_outage, sender));
+        Consumer { deliveries, task }
     }
 }
 

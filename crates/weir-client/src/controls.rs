@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use weir_proto::v1;
 
-use crate::{EntryId, pages};
+use crate::{EntryId, IntoBytes, pages};
 
 /// The options of a [`Policy`](crate::Policy) that hold deliveries back. The default has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,8 +94,8 @@ pub struct BlockingKey {
 impl Controls {
     /// Delivers the entries that have the same value in this field one at a time, in their order.
     #[must_use]
-    pub fn order_by(self, field: impl Into<Bytes>) -> Self {
-        Self { order_by: Some(field.into()), ..self }
+    pub fn order_by(self, field: impl IntoBytes) -> Self {
+        Self { order_by: Some(field.into_bytes()), ..self }
     }
 
     /// Delivers no new entries while this many are pending. 0 is no limit.

@@ -8,7 +8,7 @@ use weir_proto::v1;
 use crate::call::method;
 use crate::groups::about;
 use crate::policy::ms;
-use crate::{ConsumerGroup, Error, Policy, Position};
+use crate::{ConsumerGroup, Error, IntoBytes, Policy, Position};
 
 /// Some options of a group, for [`ConsumerGroup::declare`]. A limit of 0 or an empty name clears its option.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -65,8 +65,8 @@ impl Declaration {
     }
 
     /// Sets the stream for dead letters. A new group has `{STREAM}:dead`.
-    pub fn dead_letter_stream(self, stream: impl Into<Bytes>) -> Self {
-        self.with("dead_letter_stream", |it| it.dead_letter_stream_bytes = stream.into())
+    pub fn dead_letter_stream(self, stream: impl IntoBytes) -> Self {
+        self.with("dead_letter_stream", |it| it.dead_letter_stream_bytes = stream.into_bytes())
     }
 
     /// Sets whether retention and idle time keep the group's unfinished jobs. By default they do.
@@ -79,8 +79,8 @@ impl Declaration {
     }
 
     /// Delivers the entries with the same value in this field one at a time, in order.
-    pub fn order_by(self, field: impl Into<Bytes>) -> Self {
-        self.with_control("order_by", |it| it.order_by_bytes = field.into())
+    pub fn order_by(self, field: impl IntoBytes) -> Self {
+        self.with_control("order_by", |it| it.order_by_bytes = field.into_bytes())
     }
 
     /// Sets the most pending entries.
@@ -94,8 +94,8 @@ impl Declaration {
     }
 
     /// Delivers fairly: the entries are grouped by their value in this field, and the values take turns.
-    pub fn fair_by(self, field: impl Into<Bytes>) -> Self {
-        self.with_quota("fair_by", |it| it.fair_by_bytes = field.into())
+    pub fn fair_by(self, field: impl IntoBytes) -> Self {
+        self.with_quota("fair_by", |it| it.fair_by_bytes = field.into_bytes())
     }
 
     /// With [`Declaration::fair_by`], sets the most pending entries of one value.
@@ -115,8 +115,8 @@ impl Declaration {
     }
 
     /// Delivers by the level in this field: 5 first, 1 last. A missing or invalid value counts as 3.
-    pub fn priority_by(self, field: impl Into<Bytes>) -> Self {
-        self.with_job_option("priority_by", |it| it.priority_by_bytes = field.into())
+    pub fn priority_by(self, field: impl IntoBytes) -> Self {
+        self.with_job_option("priority_by", |it| it.priority_by_bytes = field.into_bytes())
     }
 
     /// Remembers for this long how each job has ended, for [`ConsumerGroup::state`] and [`ConsumerGroup::wait`].

@@ -9,7 +9,7 @@ use crate::call::method;
 use crate::cluster::FORMAT_QUEUES;
 use crate::error::Effect;
 use crate::policy::ms;
-use crate::{Client, Error, Retention, pages};
+use crate::{Client, Error, IntoBytes, Retention, pages};
 
 /// The default settings of the streams whose keys have a prefix. The longest matching prefix applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,8 +25,8 @@ pub struct Defaults {
 
 impl Defaults {
     /// Creates defaults for `prefix` that have no limits yet.
-    pub fn of(prefix: impl Into<Bytes>) -> Self {
-        Self { prefix: prefix.into(), retention: Retention::default(), idle: None }
+    pub fn of(prefix: impl IntoBytes) -> Self {
+        Self { prefix: prefix.into_bytes(), retention: Retention::default(), idle: None }
     }
 
     /// Sets the retention of the streams.
@@ -61,9 +61,9 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::Unknown`]: the change may have happened.
-    pub async fn delete_defaults(&self, prefix: impl Into<Bytes>) -> Result<bool, Error> {
+    pub async fn delete_defaults(&self, prefix: impl IntoBytes) -> Result<bool, Error> {
         self.require_format(FORMAT_QUEUES).await?;
-        let prefix_bytes = prefix.into();
+        let prefix_bytes = prefix.into_bytes();
         let message = v1::DeleteDefaultsRequest { prefix_bytes, ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, delete_defaults)).await?.existed)
     }

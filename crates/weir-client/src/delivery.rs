@@ -1,13 +1,16 @@
 //! `Delivery`: an entry that a consumer has to settle.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use weir_proto::v1::{self, Action};
 
+use crate::consumer::{Lease, Outbox};
 use crate::policy::ms;
+use crate::warning::warn;
 use crate::{Detail, Entry, EntryId, Error, JobResult, Lost, limits};
 
 /// One delivery of an entry. Dropping it unsettled is [`Verdict::Retry`].
@@ -26,7 +29,7 @@ pub struct Delivery {
 pub enum Verdict {
     /// The entry is handled.
     Ack,
-    /// The entry is delivered again after the policy's backoff.
+    /// The entry is delivered again after the policy's backoff, or without one after 1 s, 2 s, 4 s and so on.
     Retry,
     /// The entry is delivered again after this time, [`limits::DELAY_MAX`] at most.
     RetryAfter(Duration),
@@ -79,7 +82,7 @@ pub(crate) struct Receipt {
     pub(crate) retry_rules: Option<v1::RetryRules>,
     /// Whether the application has received the delivery.
     pub(crate) is_seen: bool,
-    pub(crate) settlements: mpsc::UnboundedSender<Settlement>,
+    pub(crate) outbox: Arc<Outbox>,
 }
 
 /// A settlement on its way to a node.
@@ -89,9 +92,18 @@ pub(crate) struct Settlement {
     pub(crate) message: v1::Settlement,
     /// The bytes of the consumer's credit that this settlement frees; `None` if it only extends the ack wait.
     pub(crate) frees: Option<u64>,
+    /// Set by the consumer if the settlement ends a delivery that it still held.
+    pub(crate) lease: Option<Lease>,
     /// Whether this settlement was already sent on a call that failed.
     pub(crate) is_repeated: bool,
     result: oneshot::Sender<Result<Settled, Error>>,
+}
+
+/// A handler that returns `Ok(())` acknowledges its entry.
+impl From<()> for Verdict {
+    fn from((): ()) -> Self {
+        Self::Ack
+    }
 }
 
 impl Verdict {
@@ -169,7 +181,11 @@ impl Receipt {
             JobResult::None => v1::Settlement::default(),
             JobResult::Dropped => dropped,
             JobResult::Value(value) if value.len() > bytes_max => {
-                tracing::warn!(id = %self.id, bytes = value.len(), bytes_max, "the result of a job is too large to be kept");
+                let bytes = value.len();
+                warn(format_args!(
+                    "job {} is done, but its result is dropped: it has {bytes} bytes, and the limit is {bytes_max}",
+                    self.id
+                ));
                 dropped
             }
             JobResult::Value(value) => {
@@ -186,14 +202,15 @@ impl Receipt {
 
     fn send(&self, message: v1::Settlement, frees: Option<u64>) -> Settling {
         let (result, receiver) = oneshot::channel();
-        // If the consumer has failed, the dropped sender tells the receiver.
-        drop(self.settlements.send(Settlement {
-            id: self.id,
+        let id = self.id;
+        self.outbox.send(Settlement {
+            id,
             message,
             frees,
+            lease: None,
             is_repeated: false,
             result,
-        }));
+        });
         Settling(receiver)
     }
 }

@@ -5,7 +5,7 @@ use weir_proto::v1;
 use weir_proto::v1::append_request::Id;
 use weir_proto::v1::trim::Keep;
 
-use crate::EntryId;
+use crate::{EntryId, IntoBytes};
 
 /// The names and values of an entry.
 pub(crate) type Fields = Vec<(Bytes, Bytes)>;
@@ -54,14 +54,14 @@ pub enum Trim {
 
 impl Append {
     /// Creates an entry for `stream` that has no fields yet.
-    pub fn to(stream: impl Into<Bytes>) -> Self {
-        Self { stream: stream.into(), ..Self::default() }
+    pub fn to(stream: impl IntoBytes) -> Self {
+        Self { stream: stream.into_bytes(), ..Self::default() }
     }
 
     /// Adds a field.
     #[must_use]
-    pub fn field(mut self, name: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
-        self.fields.push((name.into(), value.into()));
+    pub fn field(mut self, name: impl IntoBytes, value: impl IntoBytes) -> Self {
+        self.fields.push((name.into_bytes(), value.into_bytes()));
         self
     }
 

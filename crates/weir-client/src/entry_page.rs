@@ -5,6 +5,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use weir_proto::v1;
 
+use crate::warning::warn;
 use crate::{Detail, Entry, EntryId, Error};
 
 /// The next entries of [`Client::range_pages`](crate::Client::range_pages) or
@@ -95,12 +96,17 @@ pub(crate) fn entries(
     key: Bytes,
     pages: BoxStream<'static, Result<EntryPage, Error>>,
 ) -> BoxStream<'static, Result<Entry, Error>> {
+    let key = String::from_utf8_lossy(&key).into_owned();
     let entries_of = move |page: EntryPage| {
         if let Some(up_to) = page.trimmed_id {
-            tracing::warn!(stream = ?key, %up_to, "entries were trimmed before they were read");
+            warn(format_args!(
+                "entries of {key:?} up to {up_to} were trimmed before they were read"
+            ));
         }
         if let Some(last_id) = page.position_lost {
-            tracing::warn!(stream = ?key, %last_id, "the followed stream was deleted, has expired or was restored");
+            warn(format_args!(
+                "the followed stream {key:?} was deleted, has expired or was restored, and now ends at {last_id}"
+            ));
         }
         stream::iter(page.entries).map(Ok)
     };

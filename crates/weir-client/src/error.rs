@@ -11,6 +11,7 @@ use weir_proto::v1;
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// The write may have happened or may still happen. Check, or repeat it if a duplicate does no
     /// harm.
@@ -47,6 +48,9 @@ pub enum Error {
     /// The reply violates the protocol: the node runs an incompatible version or has a bug.
     #[error("unexpected reply: {0}")]
     Unexpected(Detail),
+    /// A job has not ended within the timeout of a wait. It may still run.
+    #[error("{0}")]
+    WaitTimeout(Detail),
 }
 
 impl Error {
@@ -54,6 +58,15 @@ impl Error {
     pub fn is_temporary(&self) -> bool {
         matches!(self, Self::Unknown(_) | Self::Unavailable(_))
             || matches!(self, Self::Exhausted(it) if it.reason == "OVERLOADED")
+    }
+
+    /// Tells the caller of an append with an unknown outcome how to repeat it, so that it is stored only once.
+    pub(crate) fn with_request_id(mut self, producer: &str, request_id: &str) -> Self {
+        if let Self::Unknown(detail) = &mut self {
+            let names = [("producer", producer), ("request_id", request_id)];
+            detail.metadata.extend(names.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        }
+        self
     }
 
     /// Whether the node belongs to a fenced cluster, or to another than the required one.
@@ -70,7 +83,8 @@ pub struct Detail {
     /// A constant in capitals such as `ID_NOT_ABOVE`. Empty if the failure was not reported by a
     /// node.
     pub reason: String,
-    /// Keys include `outcome`, `leader`, `leader_address`, `shard` and `node`.
+    /// Keys include `outcome`, `leader`, `leader_address`, `shard` and `node`. After an append with an unknown
+    /// outcome, `producer` and `request_id` are those for [`Client::append_once`](crate::Client::append_once).
     pub metadata: HashMap<String, String>,
 }
 

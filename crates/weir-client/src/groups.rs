@@ -17,8 +17,8 @@ use crate::error::{Detail, Effect};
 use crate::policy::ms;
 use crate::shared_reads::{Read, ReadResult};
 use crate::{
-    Client, Controls, EntryId, Error, Holds, JobOptions, Pause, Policy, Position, Quotas, limits,
-    pages,
+    Client, Controls, EntryId, Error, Holds, IntoBytes, JobOptions, Pause, Policy, Position,
+    Quotas, limits, pages,
 };
 
 /// A handle to a consumer group, from [`Client::group`]. Clones are cheap.
@@ -99,17 +99,14 @@ pub struct Redriven {
 
 impl Client {
     /// Returns a handle to a group, which need not exist yet.
-    pub fn group(&self, stream: impl Into<Bytes>, name: impl Into<Bytes>) -> ConsumerGroup {
-        ConsumerGroup { client: self.clone(), stream: stream.into(), name: name.into() }
+    pub fn group(&self, stream: impl IntoBytes, name: impl IntoBytes) -> ConsumerGroup {
+        ConsumerGroup { client: self.clone(), stream: stream.into_bytes(), name: name.into_bytes() }
     }
 
     /// Lists the groups of a stream, ordered by name.
-    pub fn groups(
-        &self,
-        stream: impl Into<Bytes>,
-    ) -> BoxStream<'static, Result<GroupStatus, Error>> {
+    pub fn groups(&self, stream: impl IntoBytes) -> BoxStream<'static, Result<GroupStatus, Error>> {
         let client = self.clone();
-        let stream = stream.into();
+        let stream = stream.into_bytes();
         pages::items(move |page_token| {
             let client = client.clone();
             let stream_bytes = stream.clone();

@@ -65,6 +65,21 @@ impl FromStr for EntryId {
     }
 }
 
+/// In its text form.
+#[cfg(feature = "serde")]
+impl serde::Serialize for EntryId {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+#[cfg(feature = "serde")]
+impl<'de> serde::Deserialize<'de> for EntryId {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
 impl From<v1::EntryId> for EntryId {
     fn from(id: v1::EntryId) -> Self {
         Self { ms: id.ms, seq: id.seq }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use weir_proto::v1;
 
+use crate::IntoBytes;
 use crate::pages;
 use crate::policy::ms;
 
@@ -22,8 +23,8 @@ impl JobOptions {
     /// Delivers by the level in this field: 5 first, 1 last. A missing or invalid value counts as 3. A policy can't also
     /// have an order by key.
     #[must_use]
-    pub fn priority_by(self, field: impl Into<Bytes>) -> Self {
-        Self { priority_by: Some(field.into()), ..self }
+    pub fn priority_by(self, field: impl IntoBytes) -> Self {
+        Self { priority_by: Some(field.into_bytes()), ..self }
     }
 
     /// Remembers for this long how each job has ended.

@@ -173,7 +173,9 @@ impl JobResult {
         match serde_json::to_vec(value) {
             Ok(json) => Self::Value(json.into()),
             Err(error) => {
-                tracing::warn!(%error, "the result of a job cannot be stored as JSON");
+                crate::warning::warn(format_args!(
+                    "the result of a job cannot be stored as JSON: {error}"
+                ));
                 Self::Dropped
             }
         }

@@ -28,7 +28,7 @@ impl ConsumerGroup {
     ///
     /// # Errors
     ///
-    /// [`Error::Unavailable`] with the reason `WAIT_TIMEOUT` after `timeout`. [`Error::Refused`] with the reason
+    /// [`Error::WaitTimeout`] after `timeout`. [`Error::Refused`] with the reason
     /// `NO_OUTCOME` if the job is unknown, or the group keeps no outcomes.
     pub async fn wait(&self, id: EntryId, timeout: Duration) -> Result<JobState, Error> {
         let (outcome, ended) = oneshot::channel();
@@ -127,7 +127,7 @@ impl Task {
 }
 
 fn timed_out(id: EntryId, timeout: Duration) -> Error {
-    Error::Unavailable(Detail::because(
+    Error::WaitTimeout(Detail::because(
         "WAIT_TIMEOUT",
         format!("the job {id} has not ended within {timeout:?}"),
     ))

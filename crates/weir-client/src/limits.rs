@@ -90,11 +90,14 @@ pub const REASON_BYTES: usize = 1024;
 /// gives a pod.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// A worker's delay after the first failure of an entry, in a group without a backoff. It doubles with
+/// How long the end of a runtime waits for the settlements that its consumers have left.
+pub(crate) const LAST_SETTLING_TIME: Duration = Duration::from_secs(3);
+
+/// The delay after the first failure of an entry, in a group without a backoff. It doubles with
 /// each further failure, up to [`RETRY_DELAY_MAX`].
 pub const RETRY_DELAY_FIRST: Duration = Duration::from_secs(1);
 
-/// The longest delay that a worker gives a failed entry by itself.
+/// The longest delay of a failed entry in a group without a backoff.
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 
 /// The most entries that a worker remembers as handled although their acknowledgement is unconfirmed.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use weir_proto::v1;
 use weir_proto::v1::position::Position as Message;
 
-use crate::{Controls, EntryId, JobOptions, Quotas, pages};
+use crate::{Controls, EntryId, IntoBytes, JobOptions, Quotas, pages};
 
 /// When a group delivers pending entries again, and when it gives them up. By default it delivers
 /// them again after 30 s, without end.
@@ -69,8 +69,8 @@ impl Policy {
     /// Moves an entry to `stream` after this many deliveries. That stream must share the slot of the
     /// group's stream, as `{orders}:dead` does with `orders`.
     #[must_use]
-    pub fn dead_letter(self, deliveries_max: u32, stream: impl Into<Bytes>) -> Self {
-        Self { dead_letter: Some((deliveries_max, stream.into())), ..self }
+    pub fn dead_letter(self, deliveries_max: u32, stream: impl IntoBytes) -> Self {
+        Self { dead_letter: Some((deliveries_max, stream.into_bytes())), ..self }
     }
 
     /// Keeps retention from removing the group's unfinished jobs, which is the default.

@@ -2,9 +2,11 @@
 //! the design, which the libraries for other languages share.
 
 mod attempt;
+mod flush;
 mod queue;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -19,6 +21,7 @@ use crate::connect::Leader;
 use crate::spans::Tracing;
 use crate::{Append, Client, Detail, EntryId, Error};
 use attempt::{Attempted, CallKind, attempt};
+use flush::Rounds;
 use queue::{BATCH_APPENDS, Queue, Waiting};
 
 /// The most batches under way. Each has a call of its own.
@@ -35,6 +38,7 @@ const LINGER: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug)]
 pub struct Producer {
     appends: mpsc::UnboundedSender<Waiting>,
+    rounds: Rounds,
     tracing: Tracing,
 }
 
@@ -46,9 +50,19 @@ impl Client {
     /// No node answers, or with the reason `FORMAT_TOO_OLD`: the cluster would ignore request ids.
     pub async fn producer(&self) -> Result<Producer, Error> {
         self.require_format(FORMAT_CONDITIONS).await?;
+        Ok(self.start_producer())
+    }
+
+    /// The producer behind [`Client::append`].
+    pub(crate) fn own_producer(&self) -> &Producer {
+        self.1.get_or_init(|| self.start_producer())
+    }
+
+    fn start_producer(&self) -> Producer {
         let (sender, appends) = mpsc::unbounded_channel();
-        tokio::spawn(run(self.clone(), appends));
-        Ok(Producer { appends: sender, tracing: self.tracing() })
+        // With a clone of the client, the task would hold the client's own producer, and so keep itself alive.
+        self.0.runtime.spawn(run(Self(self.0.clone(), Arc::default()), appends));
+        Producer { appends: sender, rounds: Rounds::default(), tracing: self.tracing() }
     }
 }
 
@@ -59,7 +73,8 @@ impl Producer {
     /// # Errors
     ///
     /// [`Error::Unknown`]: its stream has made no progress for the client's timeout, and the entry may have been
-    /// appended. After any other error it was not. An append with an id of its own is invalid.
+    /// appended. Its metadata has the `producer` and the `request_id` with which [`Client::append_once`] repeats it.
+    /// After any other error it was not appended. An append with an id of its own is invalid.
     pub fn append(
         &self,
         append: Append,
@@ -80,14 +95,23 @@ impl Producer {
         self.queue(append, Some(last_id))
     }
 
-    fn queue(
+    /// Waits until all appends that were queued before are answered. Call it before the program ends.
+    ///
+    /// # Errors
+    ///
+    /// The first error since the last flush of an append whose future was dropped.
+    pub async fn flush(&self) -> Result<(), Error> {
+        self.rounds.flush().await
+    }
+
+    pub(crate) fn queue(
         &self,
         mut append: Append,
         last_id: Option<EntryId>,
     ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
         let span = self.tracing.sending(&append.stream, [&mut append.fields]);
         let (answer, answered) = oneshot::channel();
-        let mut waiting = Waiting::new(append, answer);
+        let mut waiting = Waiting::new(append, answer, self.rounds.ticket());
         waiting.request.last_id = last_id.map(Into::into);
         drop(self.appends.send(waiting));
         async {
@@ -97,14 +121,29 @@ impl Producer {
     }
 }
 
+/// Returns the first appends for which the cluster is known to have request ids. Earlier ones fail.
+async fn first_appends(
+    client: &Client,
+    appends: &mut mpsc::UnboundedReceiver<Waiting>,
+) -> Vec<Waiting> {
+    let mut arrived = Vec::new();
+    while appends.recv_many(&mut arrived, usize::MAX).await > 0
+        && let Err(error) = client.require_format(FORMAT_CONDITIONS).await
+    {
+        arrived.drain(..).for_each(|it| it.answer(Err(error.clone())));
+    }
+    arrived
+}
+
 async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
     let router = client.clone();
     let mut queue = Queue::new(client.0.timeout, Box::new(move |stream| router.leader_of(stream)));
     let mut attempts = FuturesUnordered::new();
     // How the next batch of a leader is sent, and until when.
     let mut lingering: BTreeMap<Leader, (CallKind, Instant)> = BTreeMap::new();
-    let mut arrived = Vec::new();
+    let mut arrived = first_appends(&client, &mut appends).await;
     loop {
+        arrived.drain(..).for_each(|it| queue.push(it));
         if client.0.format.load(Ordering::Relaxed) >= FORMAT_FOLLOWING {
             queue.unblock_streams();
         }
@@ -117,7 +156,7 @@ async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
         let idle_at = lingering.values().map(|(_, until)| *until).min();
         tokio::select! {
             biased;
-            1.. = appends.recv_many(&mut arrived, BATCH_APPENDS) => arrived.drain(..).for_each(|it| queue.push(it)),
+            1.. = appends.recv_many(&mut arrived, BATCH_APPENDS) => {}
             Some(Attempted { batch, results, next_kind }) = attempts.next() => {
                 if batch.failures_count == 0 {
                     lingering.insert(batch.leader, (next_kind, Instant::now() + LINGER));

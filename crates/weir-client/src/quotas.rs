@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use weir_proto::v1;
 
+use crate::IntoBytes;
 use crate::pages;
 use crate::policy::ms;
 
@@ -28,8 +29,8 @@ impl Quotas {
     /// Delivers fairly: the entries are grouped by their value in this field, and the values take turns.
     /// A policy can't also have an order by key.
     #[must_use]
-    pub fn fair_by(self, field: impl Into<Bytes>) -> Self {
-        Self { fair_by: Some(field.into()), ..self }
+    pub fn fair_by(self, field: impl IntoBytes) -> Self {
+        Self { fair_by: Some(field.into_bytes()), ..self }
     }
 
     /// Limits the pending entries of each key. With 1, a key's entries keep their order. 0 is no limit.

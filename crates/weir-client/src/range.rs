@@ -13,7 +13,7 @@ use crate::connect::ChosenNode;
 use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
 use crate::shared_reads::{Read, ReadResult};
-use crate::{Client, Entry, EntryId, EntryPage, Error, entry_page, limits, policy};
+use crate::{Client, Entry, EntryId, EntryPage, Error, IntoBytes, entry_page, limits, policy};
 
 /// The entries of a stream to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,8 +35,8 @@ pub struct Range {
 
 impl Range {
     /// Selects all entries of a stream.
-    pub fn of(stream: impl Into<Bytes>) -> Self {
-        Self { stream: stream.into(), ..Self::default() }
+    pub fn of(stream: impl IntoBytes) -> Self {
+        Self { stream: stream.into_bytes(), ..Self::default() }
     }
 
     /// Starts at this id, inclusive.
@@ -215,8 +215,8 @@ impl Client {
     /// # Errors
     ///
     /// No node serves the read, or the key is no stream.
-    pub async fn last_entry(&self, stream: impl Into<Bytes>) -> Result<Option<Entry>, Error> {
-        let stream: Bytes = stream.into();
+    pub async fn last_entry(&self, stream: impl IntoBytes) -> Result<Option<Entry>, Error> {
+        let stream = stream.into_bytes();
         let request = v1::LastEntryRequest { stream_bytes: stream.clone(), ..Default::default() };
         if let Some(ReadResult::LastEntry(last)) =
             self.read_shared(&stream, Read::LastEntry(request)).await?

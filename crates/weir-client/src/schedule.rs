@@ -12,7 +12,7 @@ use crate::cluster::{FORMAT_NO_OVERLAP, FORMAT_QUEUES, FORMAT_QUOTAS};
 use crate::entry::{field_messages, fields_of};
 use crate::error::Effect;
 use crate::policy::{ms, since_epoch};
-use crate::{Client, Detail, Error, limits, pages};
+use crate::{Client, Detail, Error, IntoBytes, limits, pages};
 
 /// An entry to append later, for [`Client::schedule`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,9 +81,9 @@ pub struct ScheduledEntry {
 
 impl Schedule {
     /// Creates an entry for `stream` that has no fields yet.
-    pub fn to(stream: impl Into<Bytes>, when: When) -> Self {
+    pub fn to(stream: impl IntoBytes, when: When) -> Self {
         Self {
-            stream: stream.into(),
+            stream: stream.into_bytes(),
             timing: Timing::Once(when),
             naming: Naming::Made,
             no_overlap: false,
@@ -93,30 +93,30 @@ impl Schedule {
 
     /// Creates an entry that is appended again and again, until its name is cancelled. Every instance of a
     /// service may schedule it at its start. A changed rule or changed fields need [`Schedule::replacing`].
-    pub fn repeating(stream: impl Into<Bytes>, name: impl Into<Bytes>, repeat: Repeat) -> Self {
+    pub fn repeating(stream: impl IntoBytes, name: impl IntoBytes, repeat: Repeat) -> Self {
         Self {
-            stream: stream.into(),
+            stream: stream.into_bytes(),
             timing: Timing::Repeating(repeat),
-            naming: Naming::Given(name.into()),
+            naming: Naming::Given(name.into_bytes()),
             no_overlap: false,
             fields: Vec::new(),
         }
     }
 
     /// Adds a field.
-    pub fn field(mut self, name: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
-        self.fields.push((name.into(), value.into()));
+    pub fn field(mut self, name: impl IntoBytes, value: impl IntoBytes) -> Self {
+        self.fields.push((name.into_bytes(), value.into_bytes()));
         self
     }
 
     /// Names the entry. If one is scheduled under this name, it stays, and the new one is dropped.
-    pub fn name(self, name: impl Into<Bytes>) -> Self {
-        Self { naming: Naming::Given(name.into()), ..self }
+    pub fn name(self, name: impl IntoBytes) -> Self {
+        Self { naming: Naming::Given(name.into_bytes()), ..self }
     }
 
     /// Names the entry. If one is scheduled under this name, the new one takes its place.
-    pub fn replacing(self, name: impl Into<Bytes>) -> Self {
-        Self { naming: Naming::Replacing(name.into()), ..self }
+    pub fn replacing(self, name: impl IntoBytes) -> Self {
+        Self { naming: Naming::Replacing(name.into_bytes()), ..self }
     }
 
     /// Makes a repeating entry skip a repetition while a group has yet to finish the previous one.
@@ -216,12 +216,12 @@ impl Client {
     /// [`Error::Unknown`]: the entry may have been cancelled.
     pub async fn unschedule(
         &self,
-        stream: impl Into<Bytes>,
-        name: impl Into<Bytes>,
+        stream: impl IntoBytes,
+        name: impl IntoBytes,
     ) -> Result<bool, Error> {
         self.require_format(FORMAT_QUEUES).await?;
-        let stream_bytes = stream.into();
-        let name_bytes = name.into();
+        let stream_bytes = stream.into_bytes();
+        let name_bytes = name.into_bytes();
         let message = v1::UnscheduleRequest { stream_bytes, name_bytes, ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, unschedule)).await?.existed)
     }
@@ -229,10 +229,10 @@ impl Client {
     /// Lists the scheduled entries of a stream, in the order in which they are due.
     pub fn scheduled(
         &self,
-        stream: impl Into<Bytes>,
+        stream: impl IntoBytes,
     ) -> BoxStream<'static, Result<ScheduledEntry, Error>> {
         let client = self.clone();
-        let stream = stream.into();
+        let stream = stream.into_bytes();
         pages::items(move |page_token| {
             let client = client.clone();
             let stream_bytes = stream.clone();
@@ -250,8 +250,8 @@ impl Client {
     /// # Errors
     ///
     /// If no node answers, or the key is no stream.
-    pub async fn scheduled_count(&self, stream: impl Into<Bytes>) -> Result<u64, Error> {
-        let stream_bytes = stream.into();
+    pub async fn scheduled_count(&self, stream: impl IntoBytes) -> Result<u64, Error> {
+        let stream_bytes = stream.into_bytes();
         let message = v1::ListScheduledRequest { stream_bytes, page_size: 1, ..Default::default() };
         Ok(self.scheduled_page(message).await?.scheduled_count)
     }

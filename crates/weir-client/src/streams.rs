@@ -12,7 +12,7 @@ use crate::cluster::{FORMAT_APPLICATIONS, FORMAT_CONDITIONS, FORMAT_GROUPS};
 use crate::error::Effect;
 use crate::policy::ms;
 use crate::shared_reads::{Read, ReadResult};
-use crate::{Client, EntryId, Error, Trim, pages};
+use crate::{Client, EntryId, Error, IntoBytes, Trim, pages};
 
 /// A stream's retention limits. The cluster removes the oldest entries once any limit is exceeded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -75,10 +75,10 @@ impl Client {
     /// Lists the streams whose keys begin with `prefix`, ordered by key.
     pub fn streams(
         &self,
-        prefix: impl Into<Bytes>,
+        prefix: impl IntoBytes,
     ) -> BoxStream<'static, Result<StreamStatus, Error>> {
         let client = self.clone();
-        let prefix = prefix.into();
+        let prefix = prefix.into_bytes();
         pages::items(move |page_token| {
             let client = client.clone();
             let prefix_bytes = prefix.clone();
@@ -99,12 +99,12 @@ impl Client {
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn set_retention(
         &self,
-        stream: impl Into<Bytes>,
+        stream: impl IntoBytes,
         changes: Retention,
     ) -> Result<(), Error> {
         self.require_format(FORMAT_GROUPS).await?;
         let message = v1::SetRetentionRequest {
-            stream_bytes: stream.into(),
+            stream_bytes: stream.into_bytes(),
             retention: Some(changes.into()),
             ..Default::default()
         };
@@ -116,9 +116,9 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::Unknown`]: the change may have happened.
-    pub async fn trim(&self, stream: impl Into<Bytes>, trim: Trim) -> Result<u64, Error> {
+    pub async fn trim(&self, stream: impl IntoBytes, trim: Trim) -> Result<u64, Error> {
         self.require_format(FORMAT_CONDITIONS).await?;
-        let stream_bytes = stream.into();
+        let stream_bytes = stream.into_bytes();
         let trim = Some(trim.into());
         let message = v1::TrimStreamRequest { stream_bytes, trim, ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, trim_stream)).await?.removed)
@@ -131,12 +131,12 @@ impl Client {
     /// Fails at a node before version 0.7.0.
     pub async fn count(
         &self,
-        stream: impl Into<Bytes>,
+        stream: impl IntoBytes,
         ids: RangeInclusive<EntryId>,
     ) -> Result<u64, Error> {
         let (start, end) = ids.into_inner();
         let message = v1::CountEntriesRequest {
-            stream_bytes: stream.into(),
+            stream_bytes: stream.into_bytes(),
             start: Some(start.into()),
             end: Some(end.into()),
             ..Default::default()
@@ -155,11 +155,11 @@ impl Client {
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn delete_entries(
         &self,
-        stream: impl Into<Bytes>,
+        stream: impl IntoBytes,
         ids: &[EntryId],
     ) -> Result<u64, Error> {
         self.require_format(FORMAT_CONDITIONS).await?;
-        let stream_bytes = stream.into();
+        let stream_bytes = stream.into_bytes();
         let ids = ids.iter().copied().map(Into::into).collect();
         let message = v1::DeleteEntriesRequest { stream_bytes, ids, ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, delete_entries)).await?.removed)
@@ -170,14 +170,10 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::NotFound`]: the stream does not exist yet. [`Error::Unknown`]: the change may have happened.
-    pub async fn expire_stream(
-        &self,
-        stream: impl Into<Bytes>,
-        ttl: Duration,
-    ) -> Result<(), Error> {
+    pub async fn expire_stream(&self, stream: impl IntoBytes, ttl: Duration) -> Result<(), Error> {
         self.require_format(FORMAT_APPLICATIONS).await?;
         let message = v1::ExpireStreamRequest {
-            stream_bytes: stream.into(),
+            stream_bytes: stream.into_bytes(),
             ttl_ms: ms(ttl),
             ..Default::default()
         };
@@ -189,9 +185,10 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::Unknown`]: the change may have happened.
-    pub async fn delete_stream(&self, stream: impl Into<Bytes>) -> Result<bool, Error> {
+    pub async fn delete_stream(&self, stream: impl IntoBytes) -> Result<bool, Error> {
         self.require_format(FORMAT_CONDITIONS).await?;
-        let message = v1::DeleteStreamRequest { stream_bytes: stream.into(), ..Default::default() };
+        let message =
+            v1::DeleteStreamRequest { stream_bytes: stream.into_bytes(), ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, delete_stream)).await?.existed)
     }
 }

@@ -1,5 +1,7 @@
 //! `Tail`: following a stream.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -11,7 +13,7 @@ use crate::connect::ChosenNode;
 use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
 use crate::heartbeat::Heartbeats;
-use crate::{Client, Entry, EntryId, EntryPage, Error, entry_page, limits};
+use crate::{Client, Entry, EntryId, EntryPage, Error, IntoBytes, entry_page, limits, policy};
 
 /// A stream to follow, for [`Client::follow`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,8 +30,8 @@ pub struct Follow {
 
 impl Follow {
     /// Follows a stream from the next entry that is appended.
-    pub fn of(stream: impl Into<Bytes>) -> Self {
-        Self { stream: stream.into(), ..Self::default() }
+    pub fn of(stream: impl IntoBytes) -> Self {
+        Self { stream: stream.into_bytes(), ..Self::default() }
     }
 
     /// Begins after this id. 0-0 is the beginning of the stream.
@@ -38,6 +40,12 @@ impl Follow {
     /// if later entries were trimmed, or `POSITION_LOST` if the stream was deleted, has expired or was restored.
     pub fn after(self, id: EntryId) -> Self {
         Self { after: Some(id), ..self }
+    }
+
+    /// Begins with the first entry that was appended at this time or later. Entries that were trimmed are no error.
+    pub fn since(self, time: SystemTime) -> Self {
+        let first = EntryId::new(time.duration_since(UNIX_EPOCH).map_or(0, policy::ms), 0);
+        self.after(first.previous().unwrap_or(EntryId::MIN)).allow_gaps()
     }
 
     /// Lets the read go on after a gap, which its pages then report.
@@ -83,24 +91,40 @@ struct TailReader {
 impl Client {
     /// Follows a stream: returns the entries after this id as they are appended, and waits for
     /// more. `EntryId::new(0, 0)` begins with the stream's first entry, `None` with the next one
-    /// that is appended. If a node fails, the read continues at another one without a gap. If entries
+    /// that is appended after the first poll: see [`Client::start_following`]. If a node fails, the read continues at another one without a gap. If entries
     /// after its position were trimmed, or the stream is deleted or restored, a read that began after an id fails, as
     /// [`Follow::after`] says. Any other logs a warning through `tracing`.
     ///
     /// The stream ends after its first error.
     pub fn tail(
         &self,
-        stream: impl Into<Bytes>,
+        stream: impl IntoBytes,
         after: Option<EntryId>,
     ) -> BoxStream<'static, Result<Entry, Error>> {
-        let stream = stream.into();
+        let stream = stream.into_bytes();
         entry_page::entries(stream.clone(), self.follow(Follow { after, ..Follow::of(stream) }))
+    }
+
+    /// As [`Client::tail`], but it fixes its position before it returns. So it misses nothing that is appended
+    /// afterwards, such as the reply to a request, however late it is first polled.
+    ///
+    /// # Errors
+    ///
+    /// No node answers. A gap, which [`Follow::after`] describes, may fail this call or the returned stream.
+    pub async fn start_following(
+        &self,
+        follow: Follow,
+    ) -> Result<BoxStream<'static, Result<Entry, Error>>, Error> {
+        let stream = follow.stream.clone();
+        let mut pages = self.follow(follow);
+        let first = pages.next().await.transpose()?;
+        Ok(entry_page::entries(stream, futures::stream::iter(first.map(Ok)).chain(pages).boxed()))
     }
 
     /// As [`Client::tail`], with the pages and the filter of [`Client::range_pages`].
     pub fn tail_pages(
         &self,
-        stream: impl Into<Bytes>,
+        stream: impl IntoBytes,
         after: Option<EntryId>,
         filter: impl Into<String>,
     ) -> BoxStream<'static, Result<EntryPage, Error>> {
@@ -119,6 +143,7 @@ impl Client {
         futures::stream::try_unfold(reader, |mut reader| async move {
             Ok(reader.next_page().await?.map(|page| (page, reader)))
         })
+        .fuse()
         .boxed()
     }
 }

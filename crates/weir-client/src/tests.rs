@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::advance;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::{Append, Client, Entry, EntryId, Error, Range, limits};
+use crate::{Append, Client, Entry, EntryId, Error, IdChoice, Range, limits};
 
 /// A test that waits longer for one step has hung.
 const STEP_MAX: Duration = Duration::from_secs(300);
@@ -60,8 +60,9 @@ async fn timing_out<T>(call: impl Future<Output = T>, node: &FakeNode, received:
     in_time(async { tokio::join!(call, time_passes).0 }).await
 }
 
+/// With an id of its own, an append is a plain write, which must not be repeated.
 fn entry(value: usize) -> Append {
-    Append::to("s").field("n", value.to_string())
+    Append { id: IdChoice::Ms(1), ..Append::to("s").field("n", value) }
 }
 
 fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
@@ -73,6 +74,13 @@ async fn an_address_that_refuses_connections_has_no_status() {
     let gone = FakeNode::start();
     gone.kill();
     assert_eq!(client_of(&[&gone]).brief_status_at(&gone.address).await, Ok(None));
+}
+
+#[test]
+fn a_builder_prints_no_secret() {
+    let builder = Client::builder(["a:1"]).password("s3cret").certificate("own", "s3cret");
+    let printed = format!("{builder:?}");
+    assert!(printed.contains("a:1") && !printed.contains("s3cret"), "{printed}");
 }
 
 #[tokio::test]

@@ -14,7 +14,8 @@ use serde::de::DeserializeOwned;
 use crate::entry::Fields;
 use crate::worker::Conversion;
 use crate::{
-    Append, AppendAll, Client, Detail, Entry, EntryId, Error, Range, Schedule, When, Worker,
+    Append, AppendAll, Client, Detail, Entry, EntryId, Error, Follow, IntoBytes, Range, Schedule,
+    When, Worker,
 };
 
 /// The only field of a payload whose members are all `None`, since an entry needs one.
@@ -50,8 +51,8 @@ pub struct TypedEntry<T> {
 
 impl Client {
     /// Returns a stream whose entries are of the type `T`. The stream need not exist yet.
-    pub fn stream<T: Payload>(&self, name: impl Into<Bytes>) -> TypedStream<T> {
-        TypedStream { client: self.clone(), name: name.into(), payload: PhantomData }
+    pub fn stream<T: Payload>(&self, name: impl IntoBytes) -> TypedStream<T> {
+        TypedStream { client: self.clone(), name: name.into_bytes(), payload: PhantomData }
     }
 }
 
@@ -114,8 +115,21 @@ impl<T: Payload> TypedStream<T> {
         self.client.tail(self.name.clone(), after).map(|entry| entry?.try_into()).boxed()
     }
 
+    /// As [`Client::start_following`], for what `select` makes of a follower of this stream, such as `|new| new`.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Client::start_following`].
+    pub async fn start_following(
+        &self,
+        select: impl FnOnce(Follow) -> Follow,
+    ) -> Result<BoxStream<'static, Result<TypedEntry<T>, Error>>, Error> {
+        let entries = self.client.start_following(select(Follow::of(self.name.clone()))).await?;
+        Ok(entries.map(|entry| entry?.try_into()).boxed())
+    }
+
     /// Returns a worker for a group of this stream.
-    pub fn worker(&self, group: impl Into<Bytes>) -> Worker<TypedEntry<T>> {
+    pub fn worker(&self, group: impl IntoBytes) -> Worker<TypedEntry<T>> {
         let conversion = Conversion { job_of: TypedEntry::try_from, entry_of: |it| &it.entry };
         self.client.group(self.name.clone(), group).worker_with(conversion)
     }

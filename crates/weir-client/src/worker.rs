@@ -1,17 +1,23 @@
 //! `Worker`: runs a handler for each entry of a group.
 
 mod batches;
+mod handling;
 mod runs;
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::future::{Either, ready};
-use tokio::time::{sleep, timeout};
+use futures::{FutureExt, StreamExt};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
-use crate::{ConsumerGroup, ConsumerOptions, Entry, Error, Lost, Verdict, limits, lost};
-use runs::{Runs, failure};
+use crate::consumer::InOutage;
+use crate::warning::warn;
+use crate::{ConsumerGroup, ConsumerOptions, Entry, Error, Lost, Verdict, limits};
+use handling::{Handling, failure};
+use runs::Runs;
 
 /// Runs a handler for each entry of a group, from [`ConsumerGroup::worker`]. The handler gets a `J`.
 #[derive(Clone, Debug)]
@@ -42,7 +48,7 @@ impl ConsumerGroup {
         Worker {
             conversion,
             group: self.clone(),
-            name: String::new(),
+            name: gethostname::gethostname().to_string_lossy().into_owned(),
             concurrency: 1,
             timeout: None,
             drain_timeout: limits::DRAIN_TIMEOUT,
@@ -51,8 +57,7 @@ impl ConsumerGroup {
 }
 
 impl<J> Worker<J> {
-    /// Sets the worker's name, shown in lists and dead letters; `grpc` by default. It need not be
-    /// unique.
+    /// Sets the worker's name, shown in lists and dead letters; by default that of the host. It need not be unique.
     pub fn name(self, name: impl Into<String>) -> Self {
         Self { name: name.into(), ..self }
     }
@@ -78,9 +83,10 @@ impl<J> Worker<J> {
     /// no more entries, releases those that no handler has begun, and waits for the running handlers.
     ///
     /// Each handler is a task of its own, and must not block the thread. Its delivery is extended for
-    /// as long as it runs. A panic is a retry. In a group without a backoff, a retry gets a delay that
-    /// doubles from [`limits::RETRY_DELAY_FIRST`] on. The worker waits out any outage of the cluster.
-    /// [`Lost::of`] tells a handler that its job was cancelled.
+    /// as long as it runs. A panic is a retry. The worker waits out any outage of the cluster. [`Lost::of`] tells a
+    /// handler to stop. Dropping the future ends the worker as the drain timeout does.
+    ///
+    /// Failed handlers and outages are logged through `tracing`, or without a subscriber to the standard error.
     ///
     /// # Errors
     ///
@@ -94,17 +100,38 @@ impl<J> Worker<J> {
     where
         F: Future<Output = Verdict> + Send + 'static,
     {
+        let handler = |job, deliveries| handler(job, deliveries).map(Ok::<_, Infallible>);
+        self.try_run(handler, shutdown).await
+    }
+
+    /// As [`Worker::run`], for a handler that returns a `Result`. `Ok` has a [`Verdict`], or `()` for an acknowledgement. An
+    /// error is a retry, and its text is the reason.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Worker::run`].
+    pub async fn try_run<F, T, E>(
+        self,
+        mut handler: impl FnMut(J, u64) -> F,
+        shutdown: impl Future,
+    ) -> Result<(), Error>
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Into<Verdict> + 'static,
+        E: Into<Box<dyn std::error::Error>> + 'static,
+    {
         let group = self.group.clone();
         let entry_of = self.conversion.entry_of;
+        let limit = self.timeout;
         let traced = |job, deliveries, lost| {
-            let signals = vec![(entry_of(&job).id, lost)];
+            let jobs = [(entry_of(&job).id, lost)].into();
             let span = group.client.tracing().processing(
                 &group.stream,
                 &group.name,
                 entry_of(&job),
                 deliveries,
             );
-            span.around(lost::known_to(signals, handler(job, deliveries)))
+            span.around(Handling::begin(jobs, || handler(job, deliveries)).verdict(limit))
         };
         self.consume(traced, shutdown).await
     }
@@ -120,7 +147,7 @@ impl<J> Worker<J> {
         let mut handler = |entry, deliveries, lost| match (self.conversion.job_of)(entry) {
             Ok(job) => Either::Left(handler(job, deliveries, lost)),
             Err(error) => {
-                tracing::warn!(%error, "an entry does not fit the stream's type");
+                warn(format_args!("{error}"));
                 Either::Right(ready(failure(error.to_string())))
             }
         };
@@ -128,8 +155,9 @@ impl<J> Worker<J> {
             .name(self.name)
             .credit(self.concurrency)
             .credit_bytes(u64::MAX);
-        let mut consumer = self.group.consume(options.clone());
-        let mut runs = Runs::new(self.timeout);
+        let (at_work, held) = oneshot::channel();
+        let mut consumer = self.group.consume_with(options, InOutage::WaitWhileHeld(held));
+        let mut runs = Runs::default();
         let mut shutdown = pin!(shutdown);
         loop {
             let has_room = runs.count() < self.concurrency as usize;
@@ -141,19 +169,14 @@ impl<J> Worker<J> {
             };
             match next {
                 Some(Ok(delivery)) => runs.take(delivery, &mut handler),
-                Some(Err(Error::Unavailable(_) | Error::Unknown(_) | Error::Exhausted(_))) => {
-                    sleep(limits::PAUSE_FIRST).await;
-                    consumer = self.group.consume(options.clone());
-                }
                 // Closing the consumer returns the error.
                 Some(Err(_)) | None => break,
             }
         }
         let closed = consumer.close();
-        if timeout(self.drain_timeout, runs.finish()).await.is_err() {
-            runs.cancel();
-            runs.finish().await;
-        }
+        timeout(self.drain_timeout, runs.finish()).await.ok();
+        runs.cancel().await;
+        drop(at_work);
         closed.await
     }
 }

@@ -1,4 +1,4 @@
-// The worker of the scenarios: see README.md.
+// A worker that is the same in each language: see README.md.
 
 const { existsSync } = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -11,7 +11,7 @@ const ended = new AbortController();
 /** @param {import("weir-client").Job} job */
 async function handle(job) {
   console.log("began", job.get("n"));
-  if (job.get("does")) throw job.get("does") === "reject" ? new Reject("it is malformed") : new Error("it always fails");
+  if (job.get("rejected")) throw new Reject("it is malformed");
   while (!existsSync(gate)) await sleep(20, null, { signal: job.signal });
   await client.append(`done:${group}`, { n: job.get("n"), padding: "x".repeat(Number(job.get("padding"))) });
 }

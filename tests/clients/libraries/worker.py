@@ -1,4 +1,4 @@
-"""The worker of the scenarios: see README.md. In the group `asyncio` it is written with coroutines, and in `aio` with `weir.aio`."""
+"""A worker that is the same in each language: see README.md. In the group `asyncio` it is written with coroutines, and in `aio` with `weir.aio`."""
 
 import asyncio
 import os
@@ -23,8 +23,8 @@ def result(job: weir.Job) -> dict[str, str]:
 
 def begin(job: weir.Job) -> None:
     say("began", job)
-    if "does" in job:
-        raise weir.Reject("it is malformed") if job["does"] == "reject" else ValueError("it always fails")
+    if "rejected" in job:
+        raise weir.Reject("it is malformed")
 
 
 def handle(job: weir.Job) -> None:

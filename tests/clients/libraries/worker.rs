@@ -1,4 +1,4 @@
-//! The worker of the scenarios: see README.md.
+//! A worker that is the same in each language: see README.md.
 #![expect(clippy::unwrap_used, reason = "a test ends at what it did not expect")]
 #![expect(clippy::print_stdout, reason = "the test reads it")]
 
@@ -25,16 +25,14 @@ fn duration(name: &str) -> Option<Duration> {
 async fn handle(client: Client, gate: String, job: Entry) -> Verdict {
     let n = number(&job, "n");
     println!("began {n}");
-    match job.value("does").map(AsRef::<[u8]>::as_ref) {
-        Some(b"fail") => return Verdict::Retry,
-        Some(b"reject") => return Verdict::DeadLetter("it is malformed".into()),
-        _ => {}
+    if job.value("rejected").is_some() {
+        return Verdict::DeadLetter("it is malformed".into());
     }
     while !Path::new(&gate).exists() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let padding = "x".repeat(number(&job, "padding"));
-    let result = Append::to("done:rust").field("n", n.to_string()).field("padding", padding);
+    let result = Append::to("done:rust").field("n", n).field("padding", padding);
     client.append(result).await.map_or(Verdict::Retry, |_| Verdict::Ack)
 }
 
@@ -48,7 +46,7 @@ async fn follow(client: Client) {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let [_, group, gate] = Vec::from_iter(std::env::args()).try_into().unwrap();
-    let client = Client::builder(std::env::var("WEIR_NODE").unwrap().split(',')).build()?;
+    let client = Client::from_env()?;
     let mut terminate = signal(SignalKind::terminate()).unwrap();
     tokio::spawn(follow(client.clone()));
     if let Some(count) = variable("MAX_DELIVER") {
@@ -60,7 +58,7 @@ async fn main() -> Result<(), Error> {
     let shutdown = terminate.recv().shared();
     let drain_timeout = duration("DRAIN_TIMEOUT_MS").unwrap_or(weir_client::limits::DRAIN_TIMEOUT);
     let work = |stream: &str| {
-        let worker = client.group(stream.to_owned(), group.clone()).worker();
+        let worker = client.group(stream, &group).worker();
         let handler = |job, _| handle(client.clone(), gate.clone(), job);
         worker.concurrency(3).drain_timeout(drain_timeout).run(handler, shutdown.clone())
     };

@@ -86,7 +86,15 @@ impl Proxy {
     /// # Errors
     /// `host` is not an address of this machine.
     pub fn start(host: &str, target: String) -> std::io::Result<Self> {
-        let listener = TcpListener::bind((host, 0))?;
+        Self::start_at(host, 0, target)
+    }
+
+    /// As [`Proxy::start`], on this port.
+    ///
+    /// # Errors
+    /// The address is taken, or is not one of this machine.
+    pub fn start_at(host: &str, port: u16, target: String) -> std::io::Result<Self> {
+        let listener = TcpListener::bind((host, port))?;
         let address = listener.local_addr()?;
         let shared = Shared {
             target: Mutex::new(target),
@@ -124,6 +132,15 @@ impl Proxy {
     /// Closes every open connection, and forwards later ones to `target`.
     pub fn redirect(&self, target: String) {
         *lock(&self.shared.target) = target;
+        self.cut();
+    }
+
+    /// Sends these bytes to every client, and closes its connection.
+    pub fn cut_with(&self, last_bytes: &[u8]) {
+        let is_to_client = |it: &&TcpStream| it.local_addr().is_ok_and(|at| at == self.address);
+        for mut stream in lock(&self.shared.open).iter().filter(is_to_client) {
+            drop(stream.write_all(last_bytes));
+        }
         self.cut();
     }
 

@@ -1,5 +1,5 @@
-//! One list of scenarios for the libraries in Python, Node.js and Rust, whose workers run side by side, each in its own
-//! group. Also runs the tests of the first two, and the program of the README. See `tests/clients/libraries`.
+//! The libraries for Python, Node.js and Rust, whose workers run side by side, each in its own group. Also runs the table of
+//! scenarios, the own tests of the first two, and the program of the README. See `tests/clients/libraries`.
 
 mod defaults;
 mod documents;
@@ -8,6 +8,7 @@ mod log;
 mod payloads;
 mod producers;
 mod proxies;
+mod scenarios;
 
 use std::fs;
 use std::path::PathBuf;
@@ -98,7 +99,9 @@ impl Scene {
             _ => (installed::python(), Some("worker.py")),
         };
         command.args(file.map(source)).args([group, "gate"]);
-        command.current_dir(&self.dir).env("WEIR_NODE", nodes_from(&self.cluster, self.leader));
+        command
+            .current_dir(&self.dir)
+            .env("WEIR_NODE", nodes_from(&self.cluster, self.leader).replace(',', ", "));
         command.envs(variables.iter().copied());
         self.workers.push((group, Program::start(command, self.dir.path().join(group))));
     }
@@ -187,22 +190,6 @@ fn a_job_that_takes_longer_than_the_ack_wait_is_extended_and_none_is_taken_ahead
         assert_eq!(count("")?, CONCURRENCY, "{group}");
         Ok(is_long && count(&format!("IDLE {ACK_WAIT_MS} "))? == 0)
     });
-    scene.assert_work_goes_on();
-}
-
-#[test]
-#[ignore = "needs client libraries"]
-fn workers_go_on_when_their_node_is_killed() {
-    let Some(mut scene) = Scene::start(&Options::one_shard(), 10_000, 0) else { return };
-    scene.cluster.nodes[scene.leader].kill();
-    scene.assert_work_goes_on();
-}
-
-#[test]
-#[ignore = "needs client libraries"]
-fn overlapping_calls_leave_a_frozen_node() {
-    let Some(mut scene) = Scene::start(&Options::one_shard(), 10_000, 0) else { return };
-    scene.cluster.nodes[scene.leader].freeze();
     scene.assert_work_goes_on();
 }
 

@@ -10,6 +10,16 @@ use tests::shell::{printed, refused};
 use crate::one_node;
 
 #[test]
+fn spaces_may_separate_the_nodes_as_in_the_libraries() {
+    let cluster = one_node();
+    let nodes = format!("{0}, {0} {0}", cluster.nodes[0].grpc());
+    let mut append = weir_command().unwrap();
+    let output =
+        append.args(["append", "-s", "s", "n", "1"]).env("WEIR_NODE", nodes).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn what_is_appended_from_a_pipe_is_read_into_a_pipe() {
     let cluster = one_node();

@@ -146,7 +146,7 @@ fn entries_that_were_only_given_back_share_their_last_deliveries() {
             let all: Vec<Delivery> = consumer.by_ref().take(3).try_collect().await.unwrap();
             for delivery in all {
                 assert_eq!(delivery.deliveries, count);
-                delivery.settle(Verdict::Retry).await.unwrap();
+                delivery.settle(Verdict::RetryAfter(Duration::ZERO)).await.unwrap();
             }
         }
     });
@@ -192,24 +192,21 @@ fn a_worker_extends_running_handlers_and_waits_for_them_at_shutdown() {
 }
 
 #[test]
-fn a_panic_and_a_timeout_use_up_a_delivery_and_a_shutdown_does_not() {
-    with_group("failing", 1, patient().backoff([Duration::ZERO]), async |_, group| {
-        let (hangs, mut hanging) = mpsc::unbounded_channel();
-        let handler = |_, deliveries| {
-            let hangs = hangs.clone();
-            async move {
-                assert!(deliveries > 1, "this handler panics on purpose");
-                hangs.send(()).unwrap();
-                std::future::pending().await
-            }
+fn a_worker_that_ends_with_its_runtime_uses_up_no_delivery() {
+    let cluster = one_node();
+    with_group_in(&cluster, "ending", 1, patient(), async |_, group| {
+        let (begins, mut begun) = mpsc::unbounded_channel();
+        let handler = |_, _| {
+            begins.send(()).unwrap();
+            std::future::pending()
         };
-        group.worker().drain_timeout(Duration::ZERO).run(handler, hanging.recv()).await.unwrap();
-        assert_eq!(first_pending(&group).await.deliveries, 1);
-        let worker = group.worker().timeout(Duration::from_millis(1));
-        worker.run(handler, hanging.recv()).await.unwrap();
-        let pending = first_pending(&group).await;
-        assert_eq!(pending.reason.unwrap(), "the handler has taken longer than 1ms");
+        tokio::select! {
+            ended = group.worker().run(handler, std::future::pending::<()>()) => panic!("{ended:?}"),
+            _ = begun.recv() => {}
+        }
     });
+    let state = cluster.client(0).text("XGROUP STATE ending g 1");
+    assert!(state.contains("retrying") && state.contains("'deliveries', :0"), "{state}");
 }
 
 #[test]

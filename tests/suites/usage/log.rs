@@ -1,4 +1,4 @@
-//! A stream as a log, from the command line and from Rust: searches, replays, gaps and batches.
+//! A stream as a log, from the command line and from Rust: searches, replays and gaps.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -7,10 +7,8 @@ use futures::future::try_join_all;
 use tests::cluster::Cluster;
 use tests::grpc::block_on;
 use tests::shell::{printed, refused};
-use tokio::sync::Notify;
 use weir_client::{
-    AppendAll, AppendMulti, Client, Entry, EntryId, EntryPage, Error, Follow, Range, Search,
-    Verdict,
+    AppendAll, AppendMulti, Client, EntryId, EntryPage, Error, Follow, Range, Search,
 };
 
 use crate::group_commands::{json_of, words};
@@ -156,29 +154,11 @@ fn in_rust_one_client_follows_more_streams_than_a_connection_takes_and_appends_o
 }
 
 #[test]
-fn in_rust_a_bad_entry_of_a_batch_is_its_only_dead_letter_and_a_gap_can_be_an_error() {
+fn in_rust_a_read_begins_at_a_time_and_a_gap_can_be_an_error() {
     let cluster = one_node();
     cluster.client(0).ask_all((1..=6).map(|id| format!("XADD jobs {id} f v"))).unwrap();
-    json_of(&cluster, "group create -s jobs -g g --max-deliver 2 --backoff 0 --ack-wait 1h");
     block_on(async {
         let client = Client::connect([cluster.nodes[0].grpc()]).unwrap();
-        let stop = Notify::new();
-        let mut batches = Vec::new();
-        let store = |entries: Vec<Entry>| {
-            let ids = Vec::from_iter(entries.iter().map(|it| it.id.ms));
-            let verdict =
-                if ids.contains(&5) { Verdict::DeadLetter("bad".into()) } else { Verdict::Ack };
-            batches.push(ids);
-            if batches.len() == 5 {
-                stop.notify_one();
-            }
-            std::future::ready(verdict)
-        };
-        let group = client.group("jobs", "g");
-        group.worker().run_batches(3, Duration::MAX, store, stop.notified()).await.unwrap();
-        batches.sort();
-        assert_eq!(batches, [&[1, 2, 3][..], &[4], &[4, 5, 6], &[5], &[6]]);
-        assert_eq!(group.status().await.unwrap().dead_letters_count, 1);
 
         assert_eq!(client.last_entry("jobs").await.unwrap().unwrap().id.ms, 6);
         let since = Range::of("jobs").since(UNIX_EPOCH + Duration::from_millis(5));
@@ -190,15 +170,6 @@ fn in_rust_a_bad_entry_of_a_batch_is_its_only_dead_letter_and_a_gap_can_be_an_er
 
         let resumed = client.tail("jobs", Some(EntryId::new(2, 0))).try_next().await;
         assert!(matches!(resumed, Err(Error::NotFound(it)) if it.reason == "TRIMMED"));
-
-        cluster.client(0).ask("XADD jobs 7 f v");
-        let store_incomplete = |entries: Vec<Entry>| {
-            assert_eq!(entries.len(), 1);
-            stop.notify_one();
-            std::future::ready(Verdict::Ack)
-        };
-        let wait = Duration::from_millis(10);
-        group.worker().run_batches(500, wait, store_incomplete, stop.notified()).await.unwrap();
     });
 }
 

@@ -112,3 +112,18 @@ fn an_entry_of_another_type_fails_alone_with_its_reason() {
         );
     });
 }
+
+#[test]
+fn an_untagged_enum_keeps_a_text_that_looks_like_a_number() {
+    #[derive(Debug, Deserialize, PartialEq, Serialize)]
+    #[serde(untagged)]
+    enum Address {
+        Full { city: String, zip: String, since: EntryId },
+        Short { city: String },
+    }
+    let address =
+        Address::Full { city: "Berlin".into(), zip: "10115".into(), since: EntryId::new(5, 7) };
+    let entry = TypedEntry::new(address).unwrap();
+    assert_eq!(entry.entry.value("since").unwrap(), "5-7");
+    assert_eq!(TypedEntry::<Address>::try_from(entry.entry.clone()).unwrap().data, entry.data);
+}

@@ -20,7 +20,7 @@ from ._errors import (
 )
 from ._group import Group
 from ._group_calls import Depth, Redriven
-from ._job import Job, Reject, Retry, Snooze, TypedJob
+from ._job import Job, LostBecause, Reject, Retry, Snooze, TypedJob
 from ._job_state import JobState
 from ._reading import Entries
 from ._settings import Tls
@@ -42,6 +42,7 @@ __all__ = [
     "JobFailed",
     "JobState",
     "LettersKept",
+    "LostBecause",
     "NoOutcome",
     "PositionLost",
     "Redriven",

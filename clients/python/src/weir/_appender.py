@@ -99,7 +99,7 @@ class Appender:
                 yield min(pause, batch.limit)
         except BaseException as cause:
             # Such as Ctrl-C. Later appends must not wait for this batch.
-            failure = Failure(Error(repr(cause), grpc.StatusCode.ABORTED), may_have_happened=True)
+            failure = Failure(Error(repr(cause), grpc.StatusCode.ABORTED, "INTERRUPTED"), may_have_happened=True)
             self._settle(batch, [failure] * len(batch.appends), 0)
             raise
 

@@ -6,6 +6,7 @@ child, grpcio ends the inherited calls and follows that pointer, so the stack mu
 
 import os
 import threading
+import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -32,12 +33,16 @@ class _AsyncPoller:
     def __init__(self) -> None:
         self.is_lost = False
         self._ran_at_fork = False
+        self.channel_owners: weakref.WeakSet[object] = weakref.WeakSet()
+        self._inherited: list[object] = []
 
     def before_fork(self) -> None:
         self._ran_at_fork = any(thread.name.endswith("(_poll_wrapper)") for thread in threading.enumerate())
 
     def after_fork_in_child(self) -> None:
         self.is_lost |= self._ran_at_fork
+        # When its last channel is freed, grpcio waits for the thread to end. In a child it would wait for ever.
+        self._inherited = list(self.channel_owners)
 
 
 async_poller = _AsyncPoller()

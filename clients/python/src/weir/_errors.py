@@ -13,8 +13,8 @@ from .v1 import streams_pb2
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 _NO_ANSWER = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
-# What grpcio makes of a connection that breaks in the middle of a call.
-_BROKEN = (grpc.StatusCode.CANCELLED, grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN)
+# Without Weir's reason, a status comes from the connection or a proxy, and is an outage. But no waiting mends a 401, 403 or 404.
+_LASTING = (grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNIMPLEMENTED)
 
 
 class Error(Exception):
@@ -41,7 +41,7 @@ class Error(Exception):
     @property
     def is_temporary(self) -> bool:
         """Whether another node, or a later attempt, may succeed."""
-        is_broken = not self.reason and self.code in _BROKEN
+        is_broken = not self.reason and self.code not in _LASTING
         return self.code in _NO_ANSWER or is_broken or self.reason == "OVERLOADED"
 
 

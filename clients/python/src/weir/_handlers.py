@@ -40,7 +40,8 @@ class Handlers(Protocol):
 
 
 def _log_failure(runs: list[Run], error: BaseException | None) -> None:
-    if is_failure(error):
+    # A handler that was told to stop may do so by an exception.
+    if is_failure(error) and not all(run.is_lost for run in runs):
         place = f"entry {runs[0].job.id}" if len(runs) == 1 else f"a batch of {len(runs)} from entry {runs[0].job.id} on"
         log.warning("the handler has failed at %s", place, exc_info=error)
 

@@ -2,8 +2,9 @@
 
 import random
 import threading
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import TypeVar, cast
+from typing import Literal, TypeVar, cast
 
 from ._entry import Entry, Seconds, TypedEntry, fields_of, id_of, ms
 from .v1 import groups_pb2
@@ -12,11 +13,17 @@ from .v1 import groups_pb2
 _DELAY_MS_MAX = 30 * 86_400_000
 _REASON_MAX = 1024
 
-# In a group without a backoff, the delay after the first failure doubles with each further one.
+# In a group without a backoff, the delay after the first failure doubles with each further one. From format 18 on, the cluster
+# chooses these delays.
 _RETRY_MS_FIRST = 1000
 _RETRY_MS_MAX = 300_000
 
+# The most causes of an exception that go into a reason.
+_CAUSES_MAX = 16
+
 _T_co = TypeVar("_T_co", covariant=True)
+
+LostBecause = Literal["cancelled", "taken", "timed_out", "stopped"]
 
 
 class _LazyEvent:
@@ -43,6 +50,12 @@ class Job(Entry):
         if self.lost is _LAZY:
             del vars(self)["lost"]
 
+    @property
+    def lost_because(self) -> LostBecause | None:
+        """Why `lost` is set: the job was `cancelled`, was `taken` by another worker, has `timed_out`, or the worker has `stopped`."""
+        because: LostBecause | None = vars(self).get("_lost_because")
+        return because
+
 
 @dataclass(frozen=True)
 class TypedJob(Job, TypedEntry[_T_co]):
@@ -67,6 +80,39 @@ class Snooze(Exception):
     def __init__(self, delay: Seconds) -> None:
         super().__init__(delay)
         self.delay_ms = min(ms(delay), _DELAY_MS_MAX)
+
+
+def tell_lost(job: Job, because: LostBecause) -> None:
+    """The first cause stays."""
+    vars(job).setdefault("_lost_because", because)
+    job.lost.set()
+
+
+def unwrapped(error: BaseException) -> BaseException:
+    """The request for a settlement inside a group of exceptions, as `asyncio.TaskGroup` raises them; else `error` itself.
+
+    A `Reject` counts most, then any failure, then a `Retry`, and last a `Snooze`. The reason has what all of them say.
+    """
+    if not isinstance(error, BaseExceptionGroup):
+        return error
+    leaves = list(_leaves_of(error))
+    if any(isinstance(it, Reject) for it in leaves):
+        return Reject(_text_of(error))
+    if any(map(is_failure, leaves)):
+        return error
+    if retries := [it for it in leaves if isinstance(it, Retry)]:
+        retry = Retry(_text_of(error))
+        retry.delay_ms = max((it.delay_ms for it in retries if it.delay_ms is not None), default=None)
+        return retry
+    return max((it for it in leaves if isinstance(it, Snooze)), key=lambda it: it.delay_ms)
+
+
+def _leaves_of(error: BaseException) -> Iterator[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        for inner in error.exceptions:
+            yield from _leaves_of(inner)
+    else:
+        yield error
 
 
 def is_failure(error: BaseException | None) -> bool:
@@ -101,8 +147,16 @@ def settlement_of(
 
 
 def _reason_of(error: BaseException) -> str:
+    return _text_of(error)[:_REASON_MAX].encode(errors="replace").decode()
+
+
+def _text_of(error: BaseException, causes_max: int = _CAUSES_MAX) -> str:
+    """What an exception says, with all those that it groups or was raised from."""
+    if isinstance(error, BaseExceptionGroup):
+        return "; ".join(_text_of(it, causes_max) for it in error.exceptions if not isinstance(it, Snooze))
     try:
-        reason = f"{type(error).__name__}: {error}" if is_failure(error) else str(error)
+        text = f"{type(error).__name__}: {error}" if is_failure(error) else str(error)
     except Exception:  # noqa: BLE001 - An exception that can't be printed must not keep its entry for ever.
-        reason = type(error).__name__
-    return reason[:_REASON_MAX].encode(errors="replace").decode()
+        text = type(error).__name__
+    cause = _text_of(error.__cause__, causes_max - 1) if error.__cause__ and causes_max else ""
+    return text if cause in text else f"{text}: {cause}".removeprefix(": ")

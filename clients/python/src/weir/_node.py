@@ -31,6 +31,10 @@ _CHANNEL_OPTIONS = [
     # grpcio takes this for the timeout of connecting.
     ("grpc.min_reconnect_backoff_ms", 5000),
     ("grpc.max_reconnect_backoff_ms", 1000),
+    # A node that restarts may get a new address. By default, its name is looked up only every 30 s.
+    ("grpc.dns_min_time_between_resolutions_ms", 500),
+    # One name may stand for all nodes, and a new connection must not always go to the first.
+    ("grpc.service_config", '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'),
     # Otherwise a new channel would share the connection of an old one.
     ("grpc.use_local_subchannel_pool", 1),
     # Closes the connections that only a burst has needed.

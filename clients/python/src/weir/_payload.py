@@ -47,7 +47,7 @@ class Codec(Generic[_T]):
         }
 
     def _shapes_of(self, *, by_alias: bool) -> list["_Shape"]:
-        root = self._adapter.json_schema(mode="serialization", by_alias=by_alias)
+        root = self._adapter.json_schema(mode="serialization", by_alias=by_alias, schema_generator=_schema_generator())
         variants = list(_variants(root, root))
         if any(it.get("type") != "object" for it in variants):
             raise TypeError(f"{self._name} has no members: use a dataclass or a pydantic model")
@@ -102,6 +102,19 @@ class Codec(Generic[_T]):
 def codec_of(model: Any) -> Codec[Any]:  # noqa: ANN401
     """A program may make a typed stream for each request, and a schema takes a millisecond."""
     return Codec(model)
+
+
+@functools.cache
+def _schema_generator() -> Any:  # noqa: ANN401
+    """Pydantic is optional, so this class can't be defined when the module is imported."""
+    from pydantic.json_schema import GenerateJsonSchema
+
+    class Generator(GenerateJsonSchema):
+        def field_is_required(self, field: Any, total: bool) -> bool:  # noqa: ANN401
+            """A model may call a member with a default required, because it always writes it. But it reads an entry that lacks it."""
+            return bool(field["schema"]["type"] != "default" and field.get("required", total))
+
+    return Generator
 
 
 class _Shape:

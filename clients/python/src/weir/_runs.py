@@ -6,11 +6,11 @@ and not lower than before, whereas a redrive or a seek begins at 1.
 
 import math
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import islice
 
-from ._job import Job, Retry, Snooze, settlement_of
+from ._job import Job, LostBecause, Retry, Snooze, settlement_of, tell_lost
 from ._nodes import log
 from .v1 import groups_pb2
 
@@ -47,7 +47,20 @@ class Delivery:
     rules: groups_pb2.RetryRules | None
     extend_every: float
     extend_at: float
+    ack_wait: float
+    extended_at: float
+    """When it arrived, or its last extension was confirmed."""
+    was_late: bool = False
+    """Whether an earlier extension was confirmed too late."""
     was_refused: bool = False
+
+    def may_have_timed_out(self, now: float) -> bool:
+        return self.was_late or now - self.extended_at >= self.ack_wait
+
+    def is_cancelled(self, state: int | None, now: float) -> bool:
+        """Judges an invalid token by the state of its job, which is None if it could not be read."""
+        # A job that ends leaves no trace in a group without outcomes. But within its time, no other worker can have finished it.
+        return state == groups_pb2.JOB_STATE_CANCELLED or (state == groups_pb2.JOB_STATE_UNKNOWN and not self.may_have_timed_out(now))
 
     def repeats(self, earlier_count: int) -> bool:
         return self.count > 1 and self.count >= earlier_count
@@ -76,9 +89,9 @@ class Run:
             settlement.MergeFrom(self.result)
         return settlement
 
-    def lose(self) -> None:
+    def lose(self, because: LostBecause) -> None:
         self.is_lost = True
-        self.job.lost.set()
+        tell_lost(self.job, because)
         if cancel := self.cancel:
             cancel()
 
@@ -153,7 +166,7 @@ class Runs:
                 self._overdue[run] = (outcome, now + max(limit, _KEEPS_KEY_FOR))
             else:
                 self.end(run, outcome)
-            run.lose()
+            run.lose("timed_out")
         return late
 
     def give_up_all(self) -> None:
@@ -161,7 +174,7 @@ class Runs:
         for run in list(self.running):
             log.warning("the worker stops before the handler of entry %s has ended", run.job.id)
             self.end(run, Interrupted())
-            run.lose()
+            run.lose("stopped")
 
     def _settle(self, run: Run, error: BaseException | None) -> None:
         self.ended.append((run, run.settlement(error)))
@@ -201,30 +214,38 @@ class Runs:
     def revoke(self, tokens: set[str], now: float) -> None:
         for run in self.running:
             if run.delivery.token in tokens and not run.delivery.was_refused:
-                self._note_invalid_token(run, now)
+                self._await_newer_delivery(run.delivery, now)
 
-    def note_result(self, run: Run, settlement: groups_pb2.Settlement, result: int, now: float) -> None:
+    def note_result(self, run: Run, settlement: groups_pb2.Settlement, result: int, states: Mapping[str, int], now: float) -> None:
+        """`states` has those of the jobs whose tokens were refused, by id."""
+        delivery = run.delivery
         if result == groups_pb2.SETTLED:
             if settlement.action == groups_pb2.ACK:
                 self._unconfirmed.pop(run.job.id, None)
+            elif settlement.action == groups_pb2.EXTEND:
+                delivery.was_late = delivery.may_have_timed_out(now)
+                delivery.extended_at = now
         elif result == groups_pb2.PARKED:
             log.warning("entry %s will not come again: its group has no policy, or no dead-letter stream", run.job.id)
         elif settlement.action != groups_pb2.EXTEND:
-            if not run.is_lost:
-                log.warning("entry %s was settled, cancelled or delivered again meanwhile", run.job.id)
-        elif run in self.running and settlement.token == run.delivery.token:
-            self._note_invalid_token(run, now)
+            if not (run.is_lost or delivery.is_cancelled(states.get(run.job.id), now)):
+                log.warning("entry %s was settled or delivered again meanwhile", run.job.id)
+        elif run in self.running and settlement.token == delivery.token:
+            if delivery.was_refused:
+                self._lose_token(run, "cancelled" if delivery.is_cancelled(states.get(run.job.id), now) else "taken")
+            else:
+                self._await_newer_delivery(delivery, now)
 
-    def _note_invalid_token(self, run: Run, now: float) -> None:
-        delivery = run.delivery
-        if delivery.was_refused:
-            # Under `order_by`, a cancelled job keeps its key for as long as it is extended.
-            if not (delivery.rules and delivery.rules.is_ordered):
-                delivery.extend_at = math.inf
-            if not run.is_lost:
-                log.warning("entry %s was settled, cancelled or delivered again while its handler runs", run.job.id)
-                run.lose()
-        else:
-            delivery.was_refused = True
-            delivery.extend_at = now + _NEWER_DELIVERY_WITHIN
-            self.extend_at = min(self.extend_at, delivery.extend_at)
+    def _await_newer_delivery(self, delivery: Delivery, now: float) -> None:
+        delivery.was_refused = True
+        delivery.extend_at = now + _NEWER_DELIVERY_WITHIN
+        self.extend_at = min(self.extend_at, delivery.extend_at)
+
+    def _lose_token(self, run: Run, because: LostBecause) -> None:
+        # Under `order_by`, a cancelled job keeps its key for as long as it is extended.
+        if not (run.delivery.rules and run.delivery.rules.is_ordered):
+            run.delivery.extend_at = math.inf
+        if not run.is_lost:
+            if because == "taken":
+                log.warning("entry %s was settled or delivered again while its handler runs", run.job.id)
+            run.lose(because)

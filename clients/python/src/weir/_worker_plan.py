@@ -5,9 +5,9 @@ import math
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NoReturn
 
-from ._job import Job, job_of, retry_rules_of
+from ._job import Job, job_of, retry_rules_of, unwrapped
 from ._job_state import dropped_result, result_of
 from ._nodes import log
 from ._runs import Delivery, Run
@@ -38,9 +38,12 @@ class WorkerPlan:
         """It runs the validators of a typed stream, so the caller must hold no lock."""
         now = time.monotonic()
         rules = retry_rules_of(response)
+        ack_wait = response.ack_wait_ms / 1000 or math.inf
         # A third of the time leaves two thirds for a failover.
-        every = response.ack_wait_ms / 3000 or math.inf
-        runs = [Run(job_of(it), Delivery(it.token, it.deliveries, rules, every, now + every), now) for it in response.deliveries]
+        every = ack_wait / 3
+        runs = [
+            Run(job_of(it), Delivery(it.token, it.deliveries, rules, every, now + every, ack_wait, now), now) for it in response.deliveries
+        ]
         for run in runs:
             try:
                 run.job = self.convert(run.job)
@@ -52,29 +55,48 @@ class WorkerPlan:
     def handle(self, runs: list[Run]) -> None:
         work = self._work_of(runs)
         with self.tracing.processing(self.stream, self.group, work):
-            result = self.handler(work)
+            try:
+                result = self.handler(work)
+            except BaseExceptionGroup as group:
+                _raise_unwrapped(group)
         # Its work is not done, so the entry must not be acknowledged.
         if result is not None and (inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)):
             raise TypeError("the handler has returned a coroutine or a generator; declare it with `async def`")
-        self._keep_results(runs, result)
+        self._keep_results(runs, work, result)
 
     async def handle_async(self, runs: list[Run]) -> None:
         work = self._work_of(runs)
         with self.tracing.processing(self.stream, self.group, work):
-            result = await self.handler(work)
-        self._keep_results(runs, result)
+            try:
+                result = await self.handler(work)
+            except BaseExceptionGroup as group:
+                _raise_unwrapped(group)
+        self._keep_results(runs, work, result)
 
-    def _keep_results(self, runs: list[Run], returned: object) -> None:
+    def _keep_results(self, runs: list[Run], work: Job | list[Job], returned: object) -> None:
+        """The results of a batch go by the list as the handler has left it, which may be sorted."""
         rules = runs[0].delivery.rules
         if returned is None or not (rules and rules.result_bytes_max):
             return
-        values = [returned] if self.max_wait is None else returned
-        if not (isinstance(values, list | tuple) and len(values) == len(runs)):
-            for run in runs:
-                run.result = dropped_result(run.job.id, "the handler of a batch must return a list with one result for each job")
-            return
-        for run, value in zip(runs, values, strict=True):
+        jobs, values = (work, returned) if isinstance(work, list) else ([work], [returned])
+        if not (isinstance(values, list | tuple) and len(values) == len(jobs)):
+            return _drop_results(runs, "the handler of a batch must return a list with one result for each job")
+        by_job = dict(zip(map(id, jobs), values, strict=True))
+        if len(jobs) != len(runs) or any(id(run.job) not in by_job for run in runs):
+            return _drop_results(runs, "the handler has changed its list, which no longer has each job once")
+        for run in runs:
+            value = by_job[id(run.job)]
             run.result = None if value is None else result_of(run.job.id, value, rules.result_bytes_max)
 
     def _work_of(self, runs: list[Run]) -> Job | list[Job]:
         return runs[0].job if self.max_wait is None else [run.job for run in runs]
+
+
+def _drop_results(runs: list[Run], cause: str) -> None:
+    for run in runs:
+        run.result = dropped_result(run.job.id, cause)
+
+
+def _raise_unwrapped(group: BaseExceptionGroup[BaseException]) -> NoReturn:
+    """The group stays in the traceback, as the context of a request that it has wrapped."""
+    raise unwrapped(group)

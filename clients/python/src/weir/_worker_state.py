@@ -8,11 +8,14 @@ repeated. Two batches may be under way, so that some handlers run while the jobs
 import math
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import NamedTuple
 
 import grpc
 
 from ._batches import Batches
 from ._consume_call import ConsumeCall, OnResults, SendRequest
+from ._entry import id_message, id_of
 from ._errors import Error, UnknownOutcome
 from ._handlers import Handlers
 from ._job import Reject, Retry, Snooze, is_failure
@@ -20,6 +23,7 @@ from ._node import MESSAGE_BYTES_MAX, Node
 from ._nodes import Call, Calls, Nodes, log
 from ._runs import Batch, Interrupted, Run, Runs
 from ._silence import HEARTBEAT_MS, Silence
+from ._waits import read_jobs
 from ._worker_plan import WorkerPlan
 from .v1 import groups_pb2
 
@@ -32,6 +36,14 @@ _TIMEOUT_TICKS = 10
 
 # In seconds. Locks refuse an infinite timeout.
 _IDLE_MAX = 3600
+
+
+class Results(NamedTuple):
+    """What has become of a batch of settlements."""
+
+    of_settlements: Sequence[int]
+    states: dict[str, int]
+    """Those of the jobs whose tokens were refused, by id, as far as they could be read."""
 
 
 class WorkerState:
@@ -190,7 +202,7 @@ class WorkerState:
         due_at = min(self._runs.extend_at, self._batches.due_at if self._batches else math.inf)
         return min(due_at - time.monotonic(), _IDLE_MAX)
 
-    def results_or_settle(self, batch: Batch, results: Sequence[int]) -> Calls[Sequence[int]]:
+    def results_or_settle(self, batch: Batch, results: Sequence[int]) -> Calls[Results]:
         """Takes the results from the open call, or else gets them from any node."""
         # A forked child can repeat a message on its parent's connection, so results may be those of another batch.
         while len(results) != len(batch) and self.is_settling:
@@ -201,14 +213,23 @@ class WorkerState:
                 if not error.is_temporary:
                     raise
                 log.warning("cannot settle, trying again: %s", error)
-        return results
+        return Results(results, (yield from self._states_of_refused(batch, results)))
 
-    def note_results(self, batch: Batch, results: Sequence[int]) -> None:
+    def _states_of_refused(self, batch: Batch, results: Sequence[int]) -> Calls[dict[str, int]]:
+        """They tell a cancelled job from one that has gone to another worker."""
+        refused = [run for (run, _), result in zip(batch, results, strict=False) if result == groups_pb2.NOT_YOURS and not run.is_lost]
+        if refused:
+            with suppress(Error):
+                jobs = yield from read_jobs((self._plan.stream, self._plan.group), [id_message(run.job.id) for run in refused])
+                return {id_of(job.id): job.state for job in jobs}
+        return {}
+
+    def note_results(self, batch: Batch, results: Results) -> None:
         if not self.is_settling:
             return
         now = time.monotonic()
-        for (run, settlement), result in zip(batch, results, strict=True):
-            self._runs.note_result(run, settlement, result, now)
+        for (run, settlement), result in zip(batch, results.of_settlements, strict=True):
+            self._runs.note_result(run, settlement, result, results.states, now)
         self._unanswered_count -= len(batch)
 
     def stop(self) -> None:

@@ -51,7 +51,9 @@ impl KnownClusters {
         let Some(cluster) = headers.get(v1::CLUSTER) else { return false };
         let other = self.last.replace(cluster.clone()).filter(|it| it != cluster);
         if let Some(before) = &other {
-            tracing::warn!(?before, now = ?cluster, "the client now talks to another Weir cluster");
+            crate::warning::warn(format_args!(
+                "the client now talks to another Weir cluster, {cluster:?} in the place of {before:?}"
+            ));
         }
         other.is_some()
     }

@@ -18,7 +18,8 @@ use tonic::codegen::{Service, StdError};
 use tonic::transport::Uri;
 
 use super::provider;
-use crate::{Detail, Error, limits};
+use super::resolver::Resolver;
+use crate::{Detail, Error};
 
 /// HTTP/2's name in the handshake.
 const HTTP_2: &[u8] = b"h2";
@@ -52,23 +53,20 @@ enum SettingsError {
 /// Opens connections to one node.
 #[derive(Clone)]
 pub(super) struct Connector {
-    tcp: HttpConnector,
+    tcp: HttpConnector<Resolver>,
     tls: TlsConnector,
     name: ServerName<'static>,
 }
 
 impl Settings {
     /// The connector for a node whose certificate must name `host`.
-    pub(super) fn connector(&self, host: &str) -> Result<Connector, Error> {
+    pub(super) fn connector(&self, host: &str, resolver: &Resolver) -> Result<Connector, Error> {
         let invalid = |why: SettingsError| {
             Error::Invalid(Detail::new(format!("invalid TLS settings: {why}")))
         };
         let tls = TlsConnector::from(Arc::new(self.config().map_err(invalid)?));
         let name = ServerName::try_from(host.to_owned()).map_err(|why| invalid(why.into()))?;
-        let mut tcp = HttpConnector::new();
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(limits::CONNECT_TIMEOUT));
-        Ok(Connector { tcp, tls, name })
+        Ok(Connector { tcp: resolver.connector(), tls, name })
     }
 
     fn config(&self) -> Result<ClientConfig, SettingsError> {
@@ -95,13 +93,6 @@ impl Settings {
 fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, SettingsError> {
     let all = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>();
     all.map_err(SettingsError::Certificate)
-}
-
-/// Leaves out the private key.
-impl std::fmt::Debug for Settings {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Settings").finish_non_exhaustive()
-    }
 }
 
 impl Service<Uri> for Connector {

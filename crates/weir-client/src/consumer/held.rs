@@ -1,58 +1,96 @@
 //! `Held`: the entries that a consumer has yet to settle, with the signals that they are lost. No I/O.
 //!
-//! A token is also revoked if this very consumer gets its entry again. So a signal is set only if no newer delivery has
+//! A token is also revoked if this very consumer gets its entry again. So an entry is lost only if no newer delivery has
 //! arrived after a short time.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{EntryId, Lost, limits};
+use crate::{EntryId, JobState, Lost, LostBecause, limits};
 
 #[derive(Default)]
 pub(super) struct Held {
-    /// The newest token of each entry, and its signal.
-    by_id: BTreeMap<EntryId, (String, Lost)>,
+    by_id: BTreeMap<EntryId, Hold>,
     /// Revoked tokens, and when their entries count as lost.
     revoked: VecDeque<(Instant, HashSet<String>)>,
 }
 
-impl Held {
-    /// Notes a delivery, and returns its signal.
-    pub(super) fn add(&mut self, id: EntryId, token: &str) -> Lost {
-        let (newest, lost) = self.by_id.entry(id).or_default();
-        token.clone_into(newest);
-        lost.clone()
+/// The newest delivery of an entry.
+pub(super) struct Hold {
+    token: String,
+    pub(super) lost: Lost,
+    pub(super) lease: Lease,
+}
+
+/// The time for which the cluster gives a delivered entry to no other consumer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lease {
+    ack_wait: Option<Duration>,
+    extended_at: Instant,
+    /// Whether an earlier extension was confirmed too late.
+    was_late: bool,
+}
+
+impl Lease {
+    fn may_have_ended(&self) -> bool {
+        self.was_late || self.ack_wait.is_some_and(|it| self.extended_at.elapsed() >= it)
     }
 
-    pub(super) fn remove(&mut self, id: EntryId, token: &str) {
-        if self.by_id.get(&id).is_some_and(|(newest, _)| newest == token) {
-            self.by_id.remove(&id);
+    /// Why a job was lost that now has this state; `None` stands for a state that could not be read.
+    pub(super) fn explain(&self, state: Option<&JobState>) -> LostBecause {
+        match state {
+            Some(JobState::Cancelled { .. }) => LostBecause::Cancelled,
+            // A job that ends leaves no trace in a group without outcomes. But no other worker can have finished it.
+            Some(JobState::Unknown) if !self.may_have_ended() => LostBecause::Cancelled,
+            _ => LostBecause::Taken,
+        }
+    }
+}
+
+impl Held {
+    /// Notes a delivery, and returns its signal.
+    pub(super) fn add(&mut self, id: EntryId, token: &str, ack_wait: Option<Duration>) -> Lost {
+        let earlier = self.by_id.get(&id).map(|it| it.lost.clone());
+        let lost = earlier.filter(|it| !it.is_set()).unwrap_or_default();
+        let lease = Lease { ack_wait, extended_at: Instant::now(), was_late: false };
+        self.by_id.insert(id, Hold { token: token.to_owned(), lost: lost.clone(), lease });
+        lost
+    }
+
+    pub(super) fn note_extension(&mut self, id: EntryId) {
+        if let Some(Hold { lease, .. }) = self.by_id.get_mut(&id) {
+            lease.was_late = lease.may_have_ended();
+            lease.extended_at = Instant::now();
         }
     }
 
+    /// Returns `None` if the entry is lost, or has a newer delivery.
+    pub(super) fn remove(&mut self, id: EntryId, token: &str) -> Option<Lease> {
+        self.by_id.get(&id).filter(|it| it.token == token)?;
+        self.by_id.remove(&id).map(|it| it.lease)
+    }
+
     pub(super) fn tokens(&self) -> Vec<String> {
-        self.by_id.values().take(limits::WATCHED_TOKENS).map(|(token, _)| token.clone()).collect()
+        self.by_id.values().take(limits::WATCHED_TOKENS).map(|it| it.token.clone()).collect()
     }
 
     pub(super) fn revoke(&mut self, tokens: Vec<String>) {
         if !tokens.is_empty() {
-            self.revoked.push_back((
-                Instant::now() + limits::NEWER_DELIVERY_WITHIN,
-                HashSet::from_iter(tokens),
-            ));
+            let lost_at = Instant::now() + limits::NEWER_DELIVERY_WITHIN;
+            self.revoked.push_back((lost_at, HashSet::from_iter(tokens)));
         }
     }
 
-    /// When [`Held::signal_next`] is due.
-    pub(super) fn signal_at(&self) -> Option<Instant> {
+    /// When [`Held::take_lost`] is due.
+    pub(super) fn lost_at(&self) -> Option<Instant> {
         self.revoked.front().map(|(at, _)| *at)
     }
 
-    pub(super) fn signal_next(&mut self) {
-        let Some((_, tokens)) = self.revoked.pop_front() else { return };
-        let lost = self.by_id.extract_if(.., |_, (token, _)| tokens.contains(token));
-        lost.for_each(|(_, (_, lost))| lost.set());
+    pub(super) fn take_lost(&mut self) -> Vec<(EntryId, Hold)> {
+        let tokens = self.revoked.pop_front().map(|(_, tokens)| tokens).unwrap_or_default();
+        self.by_id.extract_if(.., |_, hold| tokens.contains(&hold.token)).collect()
     }
 }
 
@@ -63,13 +101,14 @@ mod tests {
     #[test]
     fn an_entry_that_comes_again_to_its_consumer_is_not_lost() {
         let mut held = Held::default();
-        let cancelled = held.add(EntryId::new(1, 0), "a");
-        let late = held.add(EntryId::new(2, 0), "b");
+        let cancelled = EntryId::new(1, 0);
+        let late = EntryId::new(2, 0);
+        held.add(cancelled, "a", None);
+        held.add(late, "b", None);
         held.revoke(vec!["a".to_owned(), "b".to_owned()]);
-        held.add(EntryId::new(2, 0), "c");
-        held.remove(EntryId::new(2, 0), "b");
-        held.signal_next();
-        assert!(cancelled.is_set() && !late.is_set());
+        held.add(late, "c", None);
+        held.remove(late, "b");
+        assert_eq!(Vec::from_iter(held.take_lost().iter().map(|(id, _)| *id)), [cancelled]);
         assert_eq!(held.tokens(), ["c"]);
     }
 }

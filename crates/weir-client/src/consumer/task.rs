@@ -5,30 +5,33 @@
 
 use std::collections::VecDeque;
 use std::iter::{Peekable, from_fn};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Response, Status, Streaming};
 use weir_proto::v1;
 
-use super::ConsumerOptions;
-use super::held::Held;
+use super::held::{Held, Lease};
+use super::{ConsumerOptions, InOutage, Outbox};
 use crate::call::{Retries, Route};
 use crate::connect::ChosenNode;
 use crate::delivery::{Receipt, Settlement};
 use crate::error::{Effect, NextStep, next_step};
 use crate::groups::about;
 use crate::heartbeat::Heartbeats;
-use crate::{ConsumerGroup, Delivery, Entry, Error, limits};
+use crate::warning::warn;
+use crate::{ConsumerGroup, Delivery, Detail, Entry, EntryId, Error, Lost, LostBecause, limits};
 
 struct Task {
     group: ConsumerGroup,
     options: ConsumerOptions,
     /// Closed once the consumer takes no more deliveries.
     deliveries: UnboundedSender<Result<Delivery, Error>>,
-    settlement_sender: UnboundedSender<Settlement>,
+    outbox: Arc<Outbox>,
     settlements: UnboundedReceiver<Settlement>,
     /// The credit that unsettled deliveries use.
     used: Credit,
@@ -36,6 +39,8 @@ struct Task {
     unanswered: VecDeque<Settlement>,
     held: Held,
     heartbeats: Heartbeats,
+    /// False if the task is dropped because its runtime ends.
+    has_ended: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -61,28 +66,74 @@ struct Call {
 pub(super) async fn run(
     group: ConsumerGroup,
     options: ConsumerOptions,
+    in_outage: InOutage,
     deliveries: UnboundedSender<Result<Delivery, Error>>,
 ) -> Result<(), Error> {
-    let (settlement_sender, settlements) = unbounded_channel();
+    let (to_task, settlements) = unbounded_channel();
     let mut task = Task {
+        outbox: Arc::new(Outbox::new(group.clone(), to_task)),
         group,
         options,
         deliveries,
-        settlement_sender,
         settlements,
         used: Credit::default(),
         unanswered: VecDeque::new(),
         held: Held::default(),
         heartbeats: Heartbeats::default(),
+        has_ended: false,
     };
-    let result = task.run().await;
+    let result = match in_outage {
+        InOutage::Fail => task.run().await,
+        InOutage::WaitWhileHeld(held) => task.run_through_outages(held).await,
+    };
+    task.has_ended = true;
     if let Err(error) = &result {
         drop(task.deliveries.send(Err(error.clone())));
     }
     result
 }
 
+impl Drop for Task {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.outbox.take_over(|| {
+                self.settlements.close();
+                let unsent = from_fn(|| self.settlements.try_recv().ok());
+                self.unanswered.drain(..).chain(unsent).map(|it| it.message).collect()
+            });
+        }
+    }
+}
+
 impl Task {
+    async fn run_through_outages(&mut self, held: oneshot::Receiver<()>) -> Result<(), Error> {
+        let timeout = self.group.client.0.timeout;
+        let running = async {
+            loop {
+                match self.run().await {
+                    Err(
+                        error @ (Error::Unavailable(_) | Error::Unknown(_) | Error::Exhausted(_)),
+                    ) => {
+                        warn(format_args!("cannot receive from any node, trying again: {error}"));
+                        sleep(limits::PAUSE_MAX).await;
+                    }
+                    ended => return ended,
+                }
+            }
+        };
+        let giving_up = async {
+            held.await.ok();
+            sleep(timeout).await;
+        };
+        tokio::select! {
+            ended = running => ended,
+            () = giving_up => {
+                let message = "the last settlements are not confirmed; their entries may come again";
+                Err(Error::Unknown(Detail::new(message)))
+            }
+        }
+    }
+
     async fn run(&mut self) -> Result<(), Error> {
         // The timeout runs on across failed calls while the same settlement stays unanswered.
         let mut retries = None;
@@ -93,22 +144,31 @@ impl Task {
             };
             let node = call.node.clone();
             let Err(status) = self.serve(call).await else { continue };
-            let (error, leader, pause) = match next_step(&status, Effect::Read) {
-                NextStep::Fail(error) => return Err(error),
-                NextStep::Retry { error, leader, pause } => (error, leader, pause),
-            };
             if self.unanswered.front().is_none_or(|oldest| !oldest.is_repeated) {
                 retries = None;
             }
             for settlement in &mut self.unanswered {
                 settlement.is_repeated = true;
             }
-            tracing::warn!(%error, "cannot receive from a node, trying again");
+            let (error, leader, pause) = match self.after_failure(&node, &status) {
+                NextStep::Fail(error) => return Err(error),
+                NextStep::Retry { error, leader, pause } => (error, leader, pause),
+            };
             self.group.client.leave(&node, leader.as_deref());
             let retries = retries.get_or_insert_with(|| Retries::new(&self.group.client));
             retries.pause(pause.or(Some(limits::PAUSE_FIRST)), error).await?;
         }
         Ok(())
+    }
+
+    /// Warns of a failure that is retried.
+    fn after_failure(&self, node: &ChosenNode, status: &Status) -> NextStep {
+        let step = next_step(status, Effect::Read);
+        if let NextStep::Retry { error, .. } = &step {
+            let address = self.group.client.address_of(node);
+            warn(format_args!("cannot receive from {address}, trying again: {error}"));
+        }
+        step
     }
 
     fn is_settled(&self) -> bool {
@@ -122,40 +182,38 @@ impl Task {
     /// Starts a call at the leader or the current node, or at another one if that fails. It has no credit for entries
     /// yet, so an abandoned attempt delivers none.
     async fn start(&self) -> Result<Call, Error> {
-        let client = self.group.checked().await?;
         let attempt = |node: ChosenNode| async move {
-            let node = client.for_open_call(&node);
-            // 0 bytes would mean no limit.
-            let credit_bytes = 1;
-            let consumer = self.options.name.clone();
-            let message_bytes_max = limits::MESSAGE_BYTES_MAX as u64;
-            let (requests, receiver) = unbounded_channel();
-            let heartbeat_ms = limits::HEARTBEAT_MS;
-            let first = about!(
-                self.group,
-                ConsumeRequest { consumer, credit_bytes, message_bytes_max, heartbeat_ms }
-            );
-            let held_tokens = self.held.tokens();
-            drop(requests.send(v1::ConsumeRequest { watch_tokens: true, held_tokens, ..first }));
-            let request = client.request(UnboundedReceiverStream::new(receiver));
-            let mut responses = node.groups().consume(request).await?.into_inner();
-            let v1::ConsumeResponse { can_stop, heartbeat_ms, leader, .. } =
-                responses.message().await?.ok_or_else(ended_early)?;
-            client.note_leaders(leader.as_slice());
-            let granted = Credit { entries: 0, bytes: 1 };
-            let is_moving = client.has_leader_elsewhere(&self.group.stream, &node);
-            Ok(Response::new(Call {
-                node,
-                requests,
-                responses,
-                granted,
-                can_stop,
-                heartbeat_ms,
-                is_moving,
-            }))
+            let started = self.start_at(&node).await;
+            started.map(Response::new).inspect_err(|status| drop(self.after_failure(&node, status)))
         };
+        let client = &self.group.client;
         let route = Route::LeaderOf(self.group.stream.clone());
         client.open(route, Instant::now() + client.0.timeout, &self.heartbeats, attempt).await
+    }
+
+    async fn start_at(&self, node: &ChosenNode) -> Result<Call, Status> {
+        let client = &self.group.client;
+        let node = client.for_open_call(node);
+        // 0 bytes would mean no limit.
+        let credit_bytes = 1;
+        let consumer = self.options.name.clone();
+        let message_bytes_max = limits::MESSAGE_BYTES_MAX as u64;
+        let (requests, receiver) = unbounded_channel();
+        let heartbeat_ms = limits::HEARTBEAT_MS;
+        let first = about!(
+            self.group,
+            ConsumeRequest { consumer, credit_bytes, message_bytes_max, heartbeat_ms }
+        );
+        let held_tokens = self.held.tokens();
+        drop(requests.send(v1::ConsumeRequest { watch_tokens: true, held_tokens, ..first }));
+        let request = client.request(UnboundedReceiverStream::new(receiver));
+        let mut responses = node.groups().consume(request).await?.into_inner();
+        let v1::ConsumeResponse { can_stop, heartbeat_ms, leader, .. } =
+            responses.message().await?.ok_or_else(ended_early)?;
+        client.note_leaders(leader.as_slice());
+        let granted = Credit { entries: 0, bytes: 1 };
+        let is_moving = client.has_leader_elsewhere(&self.group.stream, &node);
+        Ok(Call { node, requests, responses, granted, can_stop, heartbeat_ms, is_moving })
     }
 
     /// Uses a call until it fails, the consumer is done, or it can move to the leader.
@@ -165,10 +223,12 @@ impl Task {
         let mut new = Vec::new();
         let mut is_stopping = false;
         while !(self.is_done() || call.is_moving) || call.may_deliver() {
-            let signal_at = self.held.signal_at();
+            let lost_at = self.held.lost_at();
             tokio::select! {
-                () = sleep_until(signal_at.unwrap_or_else(Instant::now)), if signal_at.is_some() => {
-                    self.held.signal_next();
+                () = sleep_until(lost_at.unwrap_or_else(Instant::now)), if lost_at.is_some() => {
+                    for (id, hold) in self.held.take_lost() {
+                        self.explain_loss(id, hold.lease, hold.lost);
+                    }
                 }
                 response = self.heartbeats.next(&mut call.responses) => {
                     let response = response?.ok_or_else(ended_early)?;
@@ -211,10 +271,24 @@ impl Task {
         }
     }
 
-    fn queue(&mut self, settlement: Settlement) {
+    /// Asks what has become of a job whose token is no longer valid, and then sets its signal.
+    fn explain_loss(&self, id: EntryId, lease: Lease, lost: Lost) {
+        let group = self.group.clone();
+        tokio::spawn(async move {
+            let because = lease.explain(group.state(id).await.ok().as_ref());
+            if because == LostBecause::Taken {
+                warn(format_args!(
+                    "entry {id} was settled or delivered again while it was handled"
+                ));
+            }
+            lost.set(because);
+        });
+    }
+
+    fn queue(&mut self, mut settlement: Settlement) {
         if let Some(bytes) = settlement.frees {
             self.used.add(-1, -bytes.cast_signed());
-            self.held.remove(settlement.id, &settlement.message.token);
+            settlement.lease = self.held.remove(settlement.id, &settlement.message.token);
         }
         self.unanswered.push_back(settlement);
     }
@@ -255,8 +329,20 @@ impl Task {
         let mut revoked = response.revoked_tokens;
         for result in response.results {
             let Some(settlement) = self.unanswered.pop_front() else { break };
-            if settlement.frees.is_none() && result == i32::from(v1::SettleResult::NotYours) {
-                revoked.push(settlement.message.token.clone());
+            let Settlement { id, frees, lease, is_repeated, .. } = settlement;
+            match (v1::SettleResult::try_from(result), frees, lease) {
+                (Ok(v1::SettleResult::Settled), None, _) => self.held.note_extension(id),
+                (Ok(v1::SettleResult::NotYours), None, _) => {
+                    revoked.push(settlement.message.token.clone());
+                }
+                // Its handler has ended, so there is nobody to tell.
+                (Ok(v1::SettleResult::NotYours), _, Some(lease)) if !is_repeated => {
+                    self.explain_loss(id, lease, Lost::default());
+                }
+                (Ok(v1::SettleResult::Parked), ..) => warn(format_args!(
+                    "entry {id} will not come again: its group has no policy, or no dead-letter stream"
+                )),
+                _ => {}
             }
             settlement.answer(result);
         }
@@ -271,13 +357,13 @@ impl Task {
             granted.add(-1, -bytes.cast_signed());
             let receipt = Receipt {
                 id: entry.id,
-                lost: self.held.add(entry.id, &token),
+                lost: self.held.add(entry.id, &token, ack_wait),
                 token: Some(token),
                 bytes,
                 ack_wait,
                 retry_rules: response.retry_rules,
                 is_seen: false,
-                settlements: self.settlement_sender.clone(),
+                outbox: self.outbox.clone(),
             };
             // If the consumer is gone, dropping the receipt releases the entry.
             drop(self.deliveries.send(Ok(Delivery { entry, deliveries, receipt })));
@@ -304,7 +390,7 @@ impl Call {
 }
 
 /// Takes as many settlements as one request may have.
-fn next_request(
+pub(super) fn next_request(
     unsent: &mut Peekable<impl Iterator<Item = v1::Settlement>>,
 ) -> Vec<v1::Settlement> {
     let mut results_bytes = 0;

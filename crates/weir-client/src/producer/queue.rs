@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use weir_proto::v1;
 
+use super::flush::Ticket;
 use crate::by_leader::ByLeader;
 use crate::connect::Leader;
 use crate::{Append, Detail, EntryId, Error, random};
@@ -50,6 +51,7 @@ pub(super) struct Waiting {
     number: u64,
     bytes: usize,
     answer: oneshot::Sender<Outcome>,
+    ticket: Ticket,
     called_at: Instant,
     /// When the append times out. Set when it is first sent, or when its stream stops making progress.
     deadline: Option<Instant>,
@@ -57,17 +59,36 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    pub(super) fn new(append: Append, answer: oneshot::Sender<Outcome>) -> Self {
+    pub(super) fn new(append: Append, answer: oneshot::Sender<Outcome>, ticket: Ticket) -> Self {
         let bytes = append.bytes() + FIELD_BYTES * append.fields.len();
         Self {
             request: append.into(),
             number: 0,
             bytes,
             answer,
+            ticket,
             called_at: Instant::now(),
             deadline: None,
             may_have_happened: false,
         }
+    }
+
+    pub(super) fn answer(self, outcome: Outcome) {
+        if let Err(Err(error)) = self.answer.send(outcome) {
+            self.ticket.note_unseen(error);
+        }
+    }
+
+    /// The error for the caller, from that of the last attempt.
+    fn last_error(&self, error: Error) -> Error {
+        let error = match error {
+            Error::Unknown(_) => error,
+            // A node looks for the request id before it checks the condition, so no earlier attempt has appended.
+            Error::Refused(ref detail) if detail.reason == "LAST_ID_DIFFERS" => error,
+            _ if self.may_have_happened => Error::Unknown(Detail::new(error.to_string())),
+            _ => error,
+        };
+        error.with_request_id(&self.request.producer, &self.request.request_id)
     }
 
     fn is_late(&self) -> bool {
@@ -313,13 +334,13 @@ impl Queue {
                     self.time_out(&append.request.stream, error);
                 }
             }
-            drop(append.answer.send(result.map_err(|error| match error {
-                Error::Unknown(_) => error,
-                // A node looks for the request id before it checks the condition, so no earlier attempt has appended.
-                Error::Refused(ref detail) if detail.reason == "LAST_ID_DIFFERS" => error,
-                _ if append.may_have_happened => Error::Unknown(Detail::new(error.to_string())),
-                _ => error,
-            })));
+            let result = result.map_err(|error| append.last_error(error));
+            // The caller may repeat this append, so no later one of its producer may say that it was answered.
+            if matches!(result, Err(Error::Unknown(_))) && append.request.producer == self.producer
+            {
+                self.producer = random::name();
+            }
+            append.answer(result);
         }
         batch.failures_count += 1;
         if holds_streams {
@@ -341,7 +362,7 @@ impl Queue {
             certain => certain.clone(),
         };
         while let Some(late) = waiting.pop_front_if(|it| it.is_late()) {
-            drop(late.answer.send(Err(error.clone())));
+            late.answer(Err(error.clone()));
         }
     }
 
@@ -364,11 +385,16 @@ fn wall_time() -> SystemTime {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::producer::flush::Rounds;
+
+    fn waiting(stream: &str, answer: oneshot::Sender<Outcome>) -> Waiting {
+        Waiting::new(Append::to(stream), answer, Rounds::default().ticket())
+    }
 
     /// Queues appends, lets the last batch go ahead if it can, and returns the next one.
     async fn batch_of(queue: &mut Queue, streams: &[&'static str]) -> Batch {
         for stream in streams {
-            queue.push(Waiting::new(Append::to(*stream), oneshot::channel().0));
+            queue.push(waiting(stream, oneshot::channel().0));
         }
         tokio::time::advance(Duration::from_millis(100)).await;
         queue.unblock_streams();
@@ -407,7 +433,7 @@ mod tests {
         leader_of_s.send_replace(Some(1));
         let second = batch_of(&mut queue, &["s"]).await;
         assert_eq!(second.leader, Some(0), "the first append is unanswered");
-        queue.push(Waiting::new(Append::to("s"), oneshot::channel().0));
+        queue.push(waiting("s", oneshot::channel().0));
         tokio::time::advance(Duration::from_millis(100)).await;
         queue.unblock_streams();
         assert!(queue.next_batch().is_none(), "the second batch must not go ahead");
@@ -422,7 +448,7 @@ mod tests {
         let lost = || vec![Err(Error::Unknown(Detail::new("no answer")))];
         let mut queue = Queue::new(NUMBERED_TIMEOUT_MAX, Box::new(|_| None));
         let (answer, mut answered) = oneshot::channel();
-        queue.push(Waiting::new(Append::to("s"), answer));
+        queue.push(waiting("s", answer));
         let batch = queue.next_batch().unwrap();
         let mut again = queue.take_results(batch, lost()).expect("the batch is fresh");
         again.stale_at_wall_time -= Duration::from_secs(3600);

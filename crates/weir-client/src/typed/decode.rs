@@ -2,7 +2,8 @@
 //!
 //! For flattened members, and for those of an enum that has an internal tag or none, serde reads the value before it knows the
 //! type. So a field that looks like JSON is *guessed* to be JSON. If the type then refuses the payload, it is read again, with as
-//! few of those fields as possible taken for text.
+//! few of those fields as possible taken for text. So it is if the type leaves out a field: after a wrong guess, an untagged enum
+//! may take a later variant with fewer members.
 
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
@@ -14,7 +15,7 @@ use serde::de::{DeserializeOwned, Error as _, IgnoredAny, IntoDeserializer, Visi
 use serde_json::de::SliceRead;
 use serde_json::{Error, Result};
 
-use super::EMPTY;
+use super::{EMPTY, Payload, encode};
 
 /// The fields that are not part of a payload: those of a trace, and a dead letter's metadata.
 const HIDDEN: [&str; 9] = [
@@ -33,32 +34,65 @@ const HIDDEN: [&str; 9] = [
 const ATTEMPTS_MAX: usize = 4096;
 const ATTEMPTED_BYTES_MAX: usize = 256 << 20;
 
-pub(super) fn data_of<T: DeserializeOwned>(fields: &[(Bytes, Bytes)]) -> Result<T> {
+/// Fewer attempts look for a reading that leaves out fewer fields, since most such fields are new to the reader's type.
+const ATTEMPTS_FOR_MORE_MAX: usize = 256;
+
+pub(super) fn data_of<T: Payload>(fields: &[(Bytes, Bytes)]) -> Result<T> {
     // Of fields with the same name, the first counts.
     let mut skipped = BTreeSet::from(HIDDEN.map(str::as_bytes));
     let visible = Vec::from_iter(fields.iter().filter(|(name, _)| skipped.insert(name)));
     let has_guessed = Cell::new(false);
     match read(&visible, &[], &has_guessed) {
-        Err(error) if has_guessed.get() => read_with_texts(&visible).ok_or(error),
-        result => result,
+        result if !has_guessed.get() => result,
+        Ok(data) => Ok(most_complete(data, &visible)),
+        Err(error) => match readings_with_texts(&visible, ATTEMPTS_MAX).next() {
+            Some(data) => Ok(most_complete(data, &visible)),
+            None => Err(error),
+        },
     }
 }
 
-fn read_with_texts<T: DeserializeOwned>(fields: &[&(Bytes, Bytes)]) -> Option<T> {
+/// Returns `first`, unless another reading leaves out fewer of the fields.
+fn most_complete<T: Payload>(first: T, fields: &[&(Bytes, Bytes)]) -> T {
+    let left_out_count = |data: &T| {
+        let kept = encode::fields_of(data).unwrap_or_default();
+        let kept = BTreeSet::from_iter(kept.iter().map(|(name, _)| name));
+        fields.iter().filter(|(name, _)| !kept.contains(name)).count()
+    };
+    let mut best = (left_out_count(&first), first);
+    if best.0 > 0 {
+        for other in readings_with_texts(fields, ATTEMPTS_FOR_MORE_MAX) {
+            match left_out_count(&other) {
+                0 => return other,
+                count if count < best.0 => best = (count, other),
+                _ => {}
+            }
+        }
+    }
+    best.1
+}
+
+/// The readings that take some fields for text although they look like JSON, beginning with the fewest such fields.
+fn readings_with_texts<T: DeserializeOwned>(
+    fields: &[&(Bytes, Bytes)],
+    attempts_max: usize,
+) -> impl Iterator<Item = T> {
     let unclear = Vec::from_iter((0..fields.len()).filter(|at| looks_like_json(&fields[*at].1)));
     let bytes: usize = fields.iter().map(|(name, value)| name.len() + value.len()).sum();
-    let mut choices = VecDeque::from_iter(unclear.iter().map(|at| vec![*at]));
-    for _ in 0..ATTEMPTS_MAX.min(ATTEMPTED_BYTES_MAX / bytes.max(1)) {
-        let texts = choices.pop_front()?;
-        if let Ok(data) = read(fields, &texts, &Cell::default()) {
-            return Some(data);
-        }
-        let later = unclear.iter().filter(|at| Some(*at) > texts.last());
-        let room = ATTEMPTS_MAX.saturating_sub(choices.len());
-        choices.extend(later.take(room).map(|at| [&texts[..], &[*at]].concat()));
-    }
     // A flattened map of texts may have any number of them.
-    read(fields, &unclear, &Cell::default()).ok()
+    let all = Some(unclear.clone()).filter(|all| !all.is_empty());
+    let mut choices = VecDeque::from_iter(unclear.iter().map(|at| vec![*at]));
+    let next_choice = move || {
+        let texts = choices.pop_front()?;
+        let later = unclear.iter().filter(|at| Some(*at) > texts.last());
+        let room = attempts_max.saturating_sub(choices.len());
+        choices.extend(later.take(room).map(|at| [&texts[..], &[*at]].concat()));
+        Some(texts)
+    };
+    std::iter::from_fn(next_choice)
+        .take(attempts_max.min(ATTEMPTED_BYTES_MAX / bytes.max(1)))
+        .chain(all)
+        .filter_map(|texts| read(fields, &texts, &Cell::default()).ok())
 }
 
 /// `texts` has the positions of the fields that are no JSON, in ascending order.

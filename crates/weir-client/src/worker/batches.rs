@@ -9,6 +9,7 @@
 //! failed batch does.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -17,8 +18,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::Worker;
-use super::runs::{failure, within};
-use crate::{Error, Lost, Verdict, lost};
+use super::handling::{Handling, failure};
+use crate::{Error, Lost, Verdict};
 
 /// The pause after the second failure in a row. It doubles with each further one.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
@@ -62,7 +63,7 @@ impl<J> Worker<J> {
     ///
     /// Those of [`Worker::run`].
     pub async fn run_batches<F>(
-        mut self,
+        self,
         size: u32,
         wait_max: Duration,
         mut handler: impl FnMut(Vec<J>) -> F,
@@ -71,7 +72,28 @@ impl<J> Worker<J> {
     where
         F: Future<Output = Verdict> + Send + 'static,
     {
-        let timeout = self.timeout.take();
+        let handler = |jobs| handler(jobs).map(Ok::<_, Infallible>);
+        self.try_run_batches(size, wait_max, handler, shutdown).await
+    }
+
+    /// As [`Worker::run_batches`], for a handler that returns a `Result`, as that of [`Worker::try_run`] does.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Worker::run`].
+    pub async fn try_run_batches<F, T, E>(
+        self,
+        size: u32,
+        wait_max: Duration,
+        mut handler: impl FnMut(Vec<J>) -> F,
+        shutdown: impl Future,
+    ) -> Result<(), Error>
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Into<Verdict> + 'static,
+        E: Into<Box<dyn std::error::Error>> + 'static,
+    {
+        let limit = self.timeout;
         let shutdown = shutdown.map(drop).shared();
         let (sender, mut arriving) = mpsc::unbounded_channel();
         let submit = |job, deliveries, lost| {
@@ -94,7 +116,7 @@ impl<J> Worker<J> {
                 &group.name,
                 jobs.iter().map(entry_of),
             );
-            span.around(within(timeout, lost::known_to(signals, handler(jobs))))
+            span.around(Handling::begin(signals, || handler(jobs)).verdict(limit))
         };
         let handle_all = async {
             let mut batches = Batches::new(size.max(1) as usize, wait_max);
@@ -204,7 +226,8 @@ impl<J> Batches<J> {
         let verdict = match task.join_next().await {
             Some(Ok(Verdict::DeadLetter(reason))) if waiters.len() > 1 => failure(reason),
             Some(Ok(verdict)) => verdict,
-            Some(Err(_)) | None => failure("the handler has panicked"),
+            // The runtime is ending, or a destructor of the handler has panicked. The worker gives the entries up.
+            Some(Err(_)) | None => failure("the handler's task has ended"),
         };
         let has_failed = matches!(
             verdict,

@@ -4,20 +4,26 @@
 //! delivery count is above 1 then, and not lower than before, whereas a redrive or a seek begins at 1.
 
 use std::collections::{BTreeMap, HashMap};
-use std::mem::replace;
+use std::mem::{replace, take};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use tokio::task::coop::unconstrained;
 use tokio::task::{Id, JoinError, JoinSet};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
+use super::handling::failure;
 use crate::delivery::Receipt;
-use crate::{Delivery, Entry, EntryId, Lost, Settled, Verdict, limits, random};
+use crate::warning::warn;
+use crate::{
+    Delivery, Entry, EntryId, Lost, LostBecause, Settled, Settling, Verdict, limits, random,
+};
 
+/// Dropping it gives up the handlers that still run.
+#[derive(Default)]
 pub(super) struct Runs {
-    timeout: Option<Duration>,
     handlers: JoinSet<Verdict>,
     /// The running handlers, by the id of each one's task.
     running: HashMap<Id, Run>,
@@ -32,8 +38,13 @@ pub(super) struct Runs {
 struct Run {
     id: EntryId,
     deliveries: u64,
+    /// That of the newest delivery.
     receipt: Receipt,
+    /// The signal that the handler has got.
+    lost: Lost,
     extend_at: Option<Instant>,
+    /// The last extension. No other is sent until it is answered, so an outage piles up none.
+    extension: Option<Settling>,
 }
 
 struct Success {
@@ -43,17 +54,6 @@ struct Success {
 }
 
 impl Runs {
-    pub(super) fn new(timeout: Option<Duration>) -> Self {
-        Self {
-            timeout,
-            handlers: JoinSet::new(),
-            running: HashMap::new(),
-            extend_at: None,
-            unconfirmed: BTreeMap::new(),
-            acknowledgements: FuturesUnordered::new(),
-        }
-    }
-
     pub(super) fn count(&self) -> usize {
         self.running.len()
     }
@@ -68,7 +68,9 @@ impl Runs {
     {
         let Delivery { entry, deliveries, receipt } = delivery;
         let id = entry.id;
-        let run = Run { id, deliveries, extend_at: next_extension(&receipt), receipt };
+        let lost = receipt.lost.clone();
+        let extend_at = next_extension(&receipt);
+        let run = Run { id, deliveries, receipt, lost, extend_at, extension: None };
         self.extend_at = self.extend_at.into_iter().chain(run.extend_at).min();
 
         let success = self.unconfirmed.remove(&id);
@@ -76,11 +78,11 @@ impl Runs {
         if let Some(success) = success.filter(|it| run.repeats(it.deliveries)) {
             self.settle(run, success.verdict);
         } else if let Some(earlier) = self.earlier_run(&run) {
+            let run = Run { lost: earlier.lost.clone(), ..run };
             // Its token is no longer valid, so this only frees its credit.
             replace(earlier, run).receipt.settle(Verdict::Release);
         } else {
-            let handling = handler(entry, deliveries, run.receipt.lost.clone());
-            let task = self.handlers.spawn(within(self.timeout, handling));
+            let task = self.handlers.spawn(handler(entry, deliveries, run.lost.clone()));
             self.running.insert(task.id(), run);
         }
     }
@@ -117,14 +119,41 @@ impl Runs {
         }
     }
 
-    pub(super) fn cancel(&mut self) {
+    /// Gives up the handlers that still run, and waits until they are dropped.
+    pub(super) async fn cancel(mut self) {
+        self.give_up_all();
+        self.handlers.shutdown().await;
+    }
+
+    fn give_up_all(&mut self) {
+        while let Some(ended) = self.handlers.try_join_next_with_id() {
+            self.end(ended);
+        }
+        let running = take(&mut self.running);
+        running.values().for_each(|run| run.lost.set(LostBecause::Stopped));
         self.handlers.abort_all();
+        running.into_values().for_each(|run| self.interrupt(run));
+    }
+
+    /// The delivery counts only if its job must not run twice.
+    fn interrupt(&mut self, run: Run) {
+        if run.lost.is_begun() {
+            warn(format_args!("the worker stops before the handler of entry {} has ended", run.id));
+        }
+        let verdict = if run.may_run_again() {
+            Verdict::Release
+        } else {
+            failure("the worker has stopped before its handler ended")
+        };
+        self.settle(run, verdict);
     }
 
     fn extend(&mut self) {
         let now = Instant::now();
         for run in self.running.values_mut().filter(|it| it.extend_at.is_some_and(|at| at <= now)) {
-            drop(run.receipt.extend());
+            if run.extension.as_mut().is_none_or(|it| unconstrained(it).now_or_never().is_some()) {
+                run.extension = Some(run.receipt.extend());
+            }
             run.extend_at = next_extension(&run.receipt);
         }
         self.extend_at = self.running.values().filter_map(|run| run.extend_at).min();
@@ -133,11 +162,12 @@ impl Runs {
     fn end(&mut self, ended: Result<(Id, Verdict), JoinError>) {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
         let Some(run) = self.running.remove(&task) else { return };
-        let verdict = match ended {
-            Ok((_, verdict)) => verdict,
-            Err(error) if error.is_panic() => failure("the handler has panicked"),
-            Err(_) if run.may_run_again() => Verdict::Release,
-            Err(_) => failure("the worker has stopped before its handler ended"),
+        let Ok((_, verdict)) = ended else { return self.interrupt(run) };
+        let verdict = match run.lost.because() {
+            None => verdict,
+            Some(LostBecause::TimedOut) if !verdict.is_success() => verdict,
+            // A handler that was told to stop may have returned early.
+            Some(_) => Verdict::Release,
         };
         self.settle(run, verdict);
     }
@@ -165,12 +195,18 @@ impl Runs {
     }
 }
 
+impl Drop for Runs {
+    fn drop(&mut self) {
+        self.give_up_all();
+    }
+}
+
 impl Run {
     fn repeats(&self, earlier_deliveries: u64) -> bool {
         self.deliveries > 1 && self.deliveries >= earlier_deliveries
     }
 
-    /// The delay of a retry in a group without a backoff.
+    /// The delay of a retry in a group without a backoff. From format 18 on, the cluster chooses it.
     fn own_delay(&self) -> Option<Duration> {
         let rules = self.receipt.retry_rules.filter(|rules| !rules.has_backoff)?;
         let doublings = self.deliveries.saturating_sub(1).min(20);
@@ -179,53 +215,14 @@ impl Run {
         Some(delay + (delay * rules.jitter_percent / 100).mul_f64(share))
     }
 
-    /// Whether the group is known to allow a second handler for an entry.
+    /// Whether no handler has got the entry, or the group is known to allow a second one.
     fn may_run_again(&self) -> bool {
-        self.receipt.retry_rules.is_some_and(|rules| rules.deliveries_max != 1)
+        !self.lost.is_begun()
+            || self.receipt.retry_rules.is_some_and(|rules| rules.deliveries_max != 1)
     }
 }
 
 /// When to extend a delivery's ack wait: after a third of it, which leaves two thirds for a failover.
 fn next_extension(receipt: &Receipt) -> Option<Instant> {
     Some(Instant::now() + receipt.ack_wait? / 3)
-}
-
-/// Runs a handler with a time limit. The limit is split into consecutive shorter timeouts, so that another
-/// handler which blocks the runtime uses up only one of them.
-pub(super) async fn within(
-    limit: Option<Duration>,
-    handler: impl Future<Output = Verdict>,
-) -> Verdict {
-    const PARTS: u32 = 10;
-    let Some(limit) = limit else { return handler.await };
-    let mut handler = std::pin::pin!(handler);
-    for _ in 0..PARTS {
-        if let Ok(verdict) = timeout(limit / PARTS, &mut handler).await {
-            return verdict;
-        }
-    }
-    failure(format!("the handler has taken longer than {limit:?}"))
-}
-
-pub(super) fn failure(reason: impl Into<String>) -> Verdict {
-    Verdict::RetryBecause { reason: reason.into(), delay: None }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_blocked_runtime_does_not_use_up_the_time_of_a_handler() {
-        let limit = Duration::from_secs(1);
-        let handler = async {
-            for _ in 0..3 {
-                tokio::time::sleep(limit / 20).await;
-            }
-            Verdict::Ack
-        };
-        let (verdict, ()) =
-            tokio::join!(within(Some(limit), handler), tokio::time::advance(5 * limit));
-        assert_eq!(verdict, Verdict::Ack);
-    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-const DEV_NODES: [&str; 3] = ["127.0.0.1:6381", "127.0.0.1:6391", "127.0.0.1:6401"];
+use weir_client::{DEV_NODES, addresses_in};
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Login {
@@ -38,8 +38,8 @@ pub(crate) struct Tls {
 pub(crate) struct Cluster {
     /// A node's gRPC address. Name several nodes, separated by commas, to continue when one fails
     /// [default: 127.0.0.1:6381, or else the other two nodes of `weir dev`].
-    #[arg(long = "node", value_name = "HOST:PORT", env = "WEIR_NODE", value_delimiter = ',')]
-    pub(crate) nodes: Vec<String>,
+    #[arg(long = "node", value_name = "HOST:PORT", env = "WEIR_NODE")]
+    pub(crate) node_lists: Vec<String>,
     #[command(flatten)]
     pub(crate) login: Login,
     /// The timeout in seconds, retries included.
@@ -48,9 +48,15 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
+    /// The addresses that the user has named.
+    pub(crate) fn nodes(&self) -> Vec<String> {
+        self.node_lists.iter().flat_map(|list| addresses_in(list)).collect()
+    }
+
     /// The addresses to try, in order.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        if self.nodes.is_empty() { DEV_NODES.map(str::to_owned).into() } else { self.nodes.clone() }
+        let named = self.nodes();
+        if named.is_empty() { addresses_in(DEV_NODES) } else { named }
     }
 
     /// The timeout of a call.

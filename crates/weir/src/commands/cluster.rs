@@ -39,9 +39,9 @@ pub(super) async fn connect_choosing(
     choice: Choice,
 ) -> Result<(Client, Vec<FoundCluster>), CommandError> {
     let (first_client, status) = connect_to_first(args).await?;
-    let mut clusters = match args.nodes.len() {
+    let mut clusters = match args.nodes().len() {
         0 | 1 => Vec::new(),
-        _ => choice::find(&client(args, args.addresses())?, &args.nodes).await,
+        _ => choice::find(&client(args, args.addresses())?, &args.nodes()).await,
     };
     if clusters.len() < 2 {
         if let Some(successor) =
@@ -58,7 +58,7 @@ pub(super) async fn connect_choosing(
     clusters.retain(|it| *it != chosen);
     // Nodes of earlier versions would serve a client that requires another cluster.
     let is_foreign = |address: &String| clusters.iter().any(|it| it.addresses.contains(address));
-    let client = client(args, args.nodes.iter().filter(|it| !is_foreign(it)).cloned())?;
+    let client = client(args, args.nodes().into_iter().filter(|it| !is_foreign(it)))?;
     client.require_cluster(&chosen.id).map_err(|error| failed(args, &error))?;
     Ok((client, clusters))
 }
@@ -77,7 +77,7 @@ pub(super) fn stay_with(
 
 /// Returns the status of the first node that answers.
 async fn connect_to_first(args: &Cluster) -> Result<(Client, NodeStatus), CommandError> {
-    args.nodes.iter().try_for_each(|node| check(node))?;
+    args.nodes().iter().try_for_each(|node| check(node))?;
 
     let client = client(args, args.addresses())?;
     let mut answer = pin!(client.status());
@@ -229,13 +229,7 @@ pub(super) fn failed(args: &Cluster, error: &Error) -> CommandError {
         Error::Unavailable(_) | Error::Unknown(_) | Error::Exhausted(_) => {
             CommandError::machine(error.to_string())
         }
-        Error::Invalid(_)
-        | Error::NotFound(_)
-        | Error::Exists(_)
-        | Error::Refused(_)
-        | Error::Denied(_)
-        | Error::Address(_)
-        | Error::Unexpected(_) => CommandError::request(error.to_string()),
+        _ => CommandError::request(error.to_string()),
     }
 }
 

@@ -151,7 +151,7 @@ async fn into_new_cluster(
     }
     let nodes = local::nodes_of(dir, &layout)?;
     let addresses = Cluster {
-        nodes: nodes.iter().map(|(_, it)| it.node.listen.grpc.to_string()).collect(),
+        node_lists: nodes.iter().map(|(_, it)| it.node.listen.grpc.to_string()).collect(),
         login: Login::default(),
         timeout: args.cluster.timeout,
     };

@@ -67,6 +67,8 @@ impl Wave {
 
 /// Generates the sample traffic until the program ends. A failure ends only that traffic.
 pub(crate) async fn run(addresses: Vec<String>) {
+    // Without a subscriber, its workers would print a warning whenever somebody stops a node.
+    drop(tracing::subscriber::set_global_default(tracing_subscriber::registry()));
     if let Err(error) = shop(addresses).await {
         out::note(format!("the sample traffic has ended: {error}"));
     }

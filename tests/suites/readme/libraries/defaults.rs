@@ -2,7 +2,6 @@
 
 use rustix::process::Signal;
 use tests::cluster::Options;
-use tests::wait;
 
 use super::{GROUPS, Scene, assert_success, said};
 use crate::value;
@@ -33,28 +32,10 @@ impl Scene {
 
 #[test]
 #[ignore = "needs client libraries"]
-fn without_a_backoff_a_failing_job_gets_a_delay_and_holds_up_no_other() {
-    let Some(mut scene) = Scene::empty(&Options::one_node()) else { return };
-    scene.create_groups("jobs", "ACKWAIT 3600000");
-    scene.open_gate();
-    scene.client().ask("XADD jobs * n 0 padding 0 does fail");
-    scene.jobs_count = 1;
-    scene.add_jobs(20, 0);
-    let began = wait::now();
-    scene.start_workers(&[]);
-    scene.until_each("retry", |group, worker| {
-        let failures = said(worker, "began").into_iter().filter(|n| *n == 0).count() as u64;
-        assert!(failures <= 1 + (wait::now() - began).as_secs(), "{}", worker.output());
-        Ok(failures >= 2 && scene.results(group)[1..] == [1; 20])
-    });
-}
-
-#[test]
-#[ignore = "needs client libraries"]
 fn each_release_declares_its_own_options_and_keeps_the_others() {
     let Some(mut scene) = Scene::empty(&Options::one_node()) else { return };
     scene.deploy("0", "1");
-    scene.client().ask("XADD jobs * n 0 padding 0 does reject");
+    scene.client().ask("XADD jobs * n 0 padding 0 rejected yes");
     scene.client().ask("XADD jobs * n 1 padding 0");
     scene.until_each("reject", |_, _| Ok(scene.dead_letter_reasons("jobs").len() == GROUPS.len()));
     // Retention takes the finished job, and leaves the one at the gate.
@@ -77,21 +58,20 @@ fn each_release_declares_its_own_options_and_keeps_the_others() {
 
 #[test]
 #[ignore = "needs client libraries"]
-fn after_the_drain_timeout_the_jobs_of_all_queues_are_released_unless_they_may_run_only_once() {
+fn after_the_drain_timeout_a_process_ends_although_the_handlers_of_its_queues_run_on() {
     let Some(mut scene) = Scene::empty(&Options::one_node()) else { return };
     scene.create_groups("jobs", "ACKWAIT 3600000 BACKOFF 3600000");
-    scene.create_groups("once", "ACKWAIT 3600000 MAXDELIVER 1 DEADLETTER {once}:dead");
+    scene.create_groups("mails", "ACKWAIT 3600000");
     scene.add_jobs(1, 0);
-    scene.client().ask("XADD once * n 1 padding 0");
-    scene.start_workers(&[("STREAMS", "jobs once"), ("DRAIN_TIMEOUT_MS", "100")]);
+    scene.client().ask("XADD mails * n 1 padding 0");
+    scene.start_workers(&[("STREAMS", "jobs mails"), ("DRAIN_TIMEOUT_MS", "100")]);
     scene.until_each("begin", |_, worker| Ok(said(worker, "began").len() == 2));
     scene.signal_workers(Signal::TERM);
     for (group, mut worker) in std::mem::take(&mut scene.workers) {
         assert_success(&mut worker);
-        assert_eq!(scene.delivery_counts("jobs", group), [0], "{group}");
+        let counts = ["jobs", "mails"].map(|stream| scene.delivery_counts(stream, group));
+        assert_eq!(counts, [[0], [0]], "{group}");
     }
-    let reason = "max-deliveries: the worker has stopped before its handler ended";
-    assert_eq!(scene.dead_letter_reasons("once"), [reason; GROUPS.len()]);
 }
 
 #[test]

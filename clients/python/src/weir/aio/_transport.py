@@ -10,7 +10,7 @@ import grpc
 
 from .._append_queue import Batch
 from .._appender import Appender
-from .._async_poller import starting_poller
+from .._async_poller import async_poller, starting_poller
 from .._nodes import Call, Calls, Nodes, Send, Step, Steps
 from .._process import prepare_for_async_grpc
 from .._settings import Settings
@@ -58,6 +58,7 @@ class Session:
     def __init__(self, nodes: Nodes, loop: asyncio.AbstractEventLoop) -> None:
         with starting_poller():
             nodes.connect()
+        async_poller.channel_owners.add(nodes)
         self.nodes = nodes
         self.loop = loop
         self.unary_calls = Gate(nodes.timeout)

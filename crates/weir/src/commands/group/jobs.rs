@@ -31,9 +31,7 @@ pub(super) fn wait(args: &cli::Wait) -> Result<(), CommandError> {
     let cli::Wait { names, id, duration, common } = args;
     let waited = with_group(common, names, async |group| {
         match group.wait(*id, duration.unwrap_or(Duration::MAX)).await {
-            Err(Error::Unavailable(detail)) if detail.reason == "WAIT_TIMEOUT" => {
-                group.state(*id).await
-            }
+            Err(Error::WaitTimeout(_)) => group.state(*id).await,
             waited => waited,
         }
     });
