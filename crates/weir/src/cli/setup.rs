@@ -72,16 +72,23 @@ pub(crate) struct Move {
     /// The directory of `weir config init`.
     #[arg(long, value_name = "DIR", default_value = "weir-config")]
     pub(crate) dir: PathBuf,
+    /// Let a node without certificates leave loopback. Whoever can reach its port for peers can then
+    /// read and change all data.
+    #[arg(long)]
+    pub(crate) insecure: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Encryption {
-    /// Create certificates, and require TLS on every port.
+    /// Create certificates, and require TLS on every port [default: unless all hosts are on loopback].
     #[arg(long)]
     pub(crate) tls: bool,
+    /// Use no TLS. Whoever can reach a node's port for peers can then read and change all data.
+    #[arg(long, conflicts_with_all = ["tls", "shared_name"])]
+    pub(crate) insecure: bool,
     /// A name that the certificates of all nodes carry, for clients that reach every node under one
     /// name. May be repeated.
-    #[arg(long, value_name = "NAME", requires = "tls", value_parser = shared_name)]
+    #[arg(long, value_name = "NAME", value_parser = shared_name)]
     pub(crate) shared_name: Vec<String>,
 }
 

@@ -14,7 +14,7 @@ use node_config::cores;
 
 use self::nodes::{NewNode, WITHOUT_TLS};
 use super::certs::Issuer;
-use crate::cli::setup::{CERTIFICATE_DAYS, ConfigCommand, Encryption, Init, Machines};
+use crate::cli::setup::{CERTIFICATE_DAYS, ConfigCommand, Init, Machines};
 use crate::command_error::CommandError;
 use crate::files::{self, Readers};
 use crate::local::files::member_text;
@@ -45,11 +45,11 @@ fn init(args: &Init) -> Result<(), CommandError> {
     if !password.exists() {
         files::write(&password, login::new_password() + "\n", Readers::Owner)?;
     }
-    let Encryption { tls, shared_name } = &args.encryption;
-    let issuer = tls.then(|| Issuer::open(dir, CERTIFICATE_DAYS, shared_name));
+    let tls = nodes::use_tls(&args.encryption, &nodes);
+    let issuer = tls.then(|| Issuer::open(dir, CERTIFICATE_DAYS, &args.encryption.shared_name));
     write(dir, cluster, &nodes, issuer.transpose()?)?;
     out::print("\nThen, for `weir status` and other commands:");
-    nodes::print_variables(dir, &nodes, *tls);
+    nodes::print_variables(dir, &nodes, tls);
     if !tls {
         out::note(WITHOUT_TLS);
     }
@@ -92,6 +92,7 @@ fn add(
     let dropped: Vec<u64> = lost.iter().copied().chain(id).collect();
     let next_id = cluster.members.last().map_or(1, |last| last.id.0 + 1);
     let nodes = nodes::place(args, nodes::taken(&cluster, &dropped), id.unwrap_or(next_id))?;
+    nodes::check_reachable(&cluster, &nodes)?;
     let text = String::from_utf8_lossy(&files::read(&cluster.file)?).into_owned();
     let is_dropped = |section: &str| {
         let has = |id| section.lines().any(|line| line.trim() == format!("id = {id}"));

@@ -28,9 +28,10 @@ fn is_valid_for(deployment: &Deployment, node: u64, name: &str) -> bool {
 #[ignore = "needs OpenSSL"]
 fn shared_names_stay_in_the_certificates_of_new_nodes_and_renewals() {
     let deployment = Deployment::empty().unwrap();
-    deployment.assert_refused("config init --dir . --hosts a --shared-name all", "--tls");
     deployment
-        .run("config init --dir . --hosts a,b --tls --shared-name all --shared-name Q.example")
+        .assert_refused("config init --dir . --hosts a --insecure --shared-name all", "--insecure");
+    deployment
+        .run("config init --dir . --hosts a,b --shared-name all --shared-name Q.example")
         .unwrap();
     deployment.run("config add --dir . --hosts c").unwrap();
     assert!(is_valid_for(&deployment, 3, "all") && is_valid_for(&deployment, 3, "c"));

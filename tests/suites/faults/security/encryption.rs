@@ -226,3 +226,20 @@ fn a_command_finds_the_ports_of_a_local_node_without_its_certificates() {
     let line = format!("status --node {}", deployment.nodes[0].resp());
     deployment.assert_refused(&line, "is the Redis port; gRPC is");
 }
+
+#[test]
+fn nodes_that_other_machines_can_reach_lack_tls_only_on_request() {
+    let deployment = Deployment::empty().unwrap();
+    let file_after = |dir: &str, options: &str| {
+        deployment.run(&format!("config init --dir {dir} {options}")).unwrap();
+        std::fs::read_to_string(deployment.path(&format!("{dir}/node-1/node.toml"))).unwrap()
+    };
+    let mixed = file_after("mixed", "--hosts localhost,b");
+    assert!(mixed.contains("require = true") && !mixed.contains("insecure"), "{mixed}");
+    assert!(file_after("open", "--hosts a --insecure").contains("insecure = true"));
+
+    assert!(!file_after("local", "--hosts localhost").contains("require"));
+    deployment.assert_refused("config add --dir local --hosts b", "which are on loopback");
+    deployment.assert_refused("config move 1 --dir local --host a", "or add --insecure");
+    deployment.run("config move 1 --dir local --host a --insecure").unwrap();
+}

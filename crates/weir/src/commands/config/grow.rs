@@ -19,7 +19,6 @@ pub(super) fn run(args: &Grow) -> Result<(), CommandError> {
     let dir = &args.machines.dir;
     nodes::check_unused(dir)?;
     let config = crate::commands::server::load(&args.config)?;
-    check(args, &config)?;
     let mut machines = args.machines.clone();
     // Its clients keep their port.
     machines.hosts[0].port.get_or_insert(config.node.listen.resp.port());
@@ -28,7 +27,8 @@ pub(super) fn run(args: &Grow) -> Result<(), CommandError> {
         node.has_web = config.node.web.is_enabled;
     }
     let (own, new) = nodes.split_first().expect("--hosts is required");
-    let tls = args.encryption.tls;
+    let tls = nodes::use_tls(&args.encryption, &nodes);
+    check(args, &config, tls)?;
 
     let mut cluster = Edited::read(&config.cluster.file)?;
     if !cluster.set_member(own) {
@@ -36,7 +36,7 @@ pub(super) fn run(args: &Grow) -> Result<(), CommandError> {
     }
     let mut cluster = cluster.text();
     cluster.extend(new.iter().map(|node| member_text(node.id, &node.host, node.port)));
-    let own_text = own_text(args, &config, own)?;
+    let own_text = own_text(args, &config, own, tls)?;
 
     write_password(dir, &config)?;
     let issuer = tls.then(|| Issuer::open(dir, CERTIFICATE_DAYS, &args.encryption.shared_name));
@@ -57,7 +57,7 @@ pub(super) fn run(args: &Grow) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn check(args: &Grow, config: &Config) -> Result<(), CommandError> {
+fn check(args: &Grow, config: &Config, tls: bool) -> Result<(), CommandError> {
     let listed = config.cluster.members.len();
     let security = &config.node.security;
     let has_certificates = security.clients.files.is_some() || security.peers.files.is_some();
@@ -68,8 +68,8 @@ fn check(args: &Grow, config: &Config) -> Result<(), CommandError> {
         )
     } else if args.machines.hosts.len() < 2 {
         "--hosts: name this machine first, and then the new ones".to_owned()
-    } else if has_certificates && !args.encryption.tls {
-        "the node uses TLS, so the new ones need certificates, too: add --tls. To keep your \
+    } else if has_certificates && !tls {
+        "the node uses TLS, so the new ones need certificates, too: use --tls. To keep your \
          authority, first put its ca.pem and ca.key into --dir"
             .to_owned()
     } else {
@@ -79,16 +79,21 @@ fn check(args: &Grow, config: &Config) -> Result<(), CommandError> {
 }
 
 /// The node's own `node.toml`, for its new host.
-fn own_text(args: &Grow, config: &Config, own: &NewNode) -> Result<String, CommandError> {
+fn own_text(
+    args: &Grow,
+    config: &Config,
+    own: &NewNode,
+    tls: bool,
+) -> Result<String, CommandError> {
     let mut file = Edited::read(&args.config)?;
-    file.set_place(own, args.encryption.tls)?;
+    file.set_place(own, tls)?;
     // Started from any directory, the file must lead to the data, and never to an empty directory.
     let data_dir = std::path::absolute(&config.node.data_dir)
         .map_err(|error| CommandError::request(format!("node.data_dir: {error}")))?;
     file.set("node", "data_dir", &*data_dir.to_string_lossy())?;
     file.set("node", "cluster", "cluster.toml")?;
     file.set("security", "password_file", "password")?;
-    if args.encryption.tls {
+    if tls {
         file.require_tls()?;
     }
     Ok(file.text())

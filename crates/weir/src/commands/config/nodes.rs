@@ -7,7 +7,7 @@ use base::NodeId;
 use node_config::Cluster;
 use shard_api::Zone;
 
-use crate::cli::setup::{self, CERTIFICATE_DAYS, Host, Machines};
+use crate::cli::setup::{self, CERTIFICATE_DAYS, Encryption, Host, Machines};
 use crate::command_error::CommandError;
 use crate::commands::certs::{self, Issuer};
 use crate::files::{self, Readers};
@@ -141,6 +141,17 @@ pub(super) fn taken(cluster: &Cluster, except: &[u64]) -> Vec<Host> {
     others.filter_map(|member| setup::host(&member.resp).ok()).collect()
 }
 
+/// Refuses to add another machine to nodes on loopback. It could not reach them, and would be open to all.
+pub(super) fn check_reachable(cluster: &Cluster, new: &[NewNode]) -> Result<(), CommandError> {
+    let is_on_loopback = taken(cluster, &[]).iter().all(|host| loopback(&host.name).is_some());
+    match new.iter().find(|node| is_on_loopback && node.is_remote()) {
+        Some(NewNode { host, .. }) => Err(CommandError::request(format!(
+            "{host} could not reach the other nodes, which are on loopback: first give them host names with `weir config move`"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// The error for a `cluster.toml` that lacks a node.
 pub(super) fn not_listed(cluster: &Cluster, id: u64) -> CommandError {
     CommandError::request(format!("{} has no [[node]] with the id {id}", cluster.file.display()))
@@ -207,9 +218,15 @@ pub(super) fn config_options(dir: &Path, nodes: &[NewNode]) -> String {
     nodes.iter().map(option).collect()
 }
 
+/// Whether new nodes get certificates.
+pub(super) fn use_tls(args: &Encryption, nodes: &[NewNode]) -> bool {
+    let is_wanted = args.tls || !args.shared_name.is_empty();
+    is_wanted || (!args.insecure && nodes.iter().any(NewNode::is_remote))
+}
+
 /// A warning for nodes without certificates.
 pub(super) const WITHOUT_TLS: &str =
-    "Without --tls, a node trusts everyone who reaches its port for peers.";
+    "Without TLS, a node trusts everyone who reaches its port for peers.";
 
 /// Refuses to overwrite the files of a cluster.
 pub(super) fn check_unused(dir: &Path) -> Result<(), CommandError> {

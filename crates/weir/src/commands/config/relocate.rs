@@ -27,6 +27,13 @@ pub(super) fn run(args: &Move) -> Result<(), CommandError> {
     let mut own = Edited::read(&own_dir.join("node.toml"))?;
     let was_trusting = own.has("security", "insecure");
     own.set_place(node, own.has("security", "peer_cert"))?;
+    if !was_trusting && own.has("security", "insecure") && !args.insecure {
+        return Err(CommandError::request(format!(
+            "node {id} has no certificates, so at {} it would trust everyone who reaches its port for peers; nothing \
+             was changed. First turn on TLS (docs/operations/security.md), or add --insecure",
+            node.host
+        )));
+    }
     let is_signed = nodes::sign(&nodes, nodes::existing_issuer(dir)?)?;
     files::write(&own_dir.join("node.toml"), own.text(), Readers::All)?;
     // If several nodes move at once, each finds the others by its own list.
@@ -42,11 +49,6 @@ pub(super) fn run(args: &Move) -> Result<(), CommandError> {
     ));
     if !is_signed && own.has("security", "client_cert") {
         out::note(format!("Its security.client_cert must be valid for {}.", node.host));
-    }
-    if !was_trusting && own.has("security", "insecure") {
-        out::note(
-            "It has no certificates, so it will trust everyone who reaches its port for peers.",
-        );
     }
     Ok(())
 }

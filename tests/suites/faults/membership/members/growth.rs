@@ -50,7 +50,7 @@ fn the_packaged_node_grows_to_three_machines_and_its_data_then_survives_its_loss
     let grow = "config grow --config etc-0/node.toml --dir .";
     deployment.assert_refused(&format!("{grow} --hosts a"), "name this machine first");
     deployment.assert_refused(&format!("{grow} --hosts {hosts} --zones a,b"), "one zone for each");
-    let printed = deployment.run(&format!("{grow} --hosts {hosts} --zones a,b,c --tls")).unwrap();
+    let printed = deployment.run(&format!("{grow} --hosts {hosts} --zones a,b,c")).unwrap();
     deployment.uses_tls = true;
 
     // The new machines come first: they must not form a cluster of their own meanwhile.
