@@ -157,16 +157,19 @@ pub(crate) struct Dev {
 /// lost, and asks. It copies no history, and can be repeated if it is interrupted.
 ///
 /// The other nodes can never join the new cluster. If a majority of them returns, it serves clients
-/// again, unless you pass --fence. Run this as the user who runs the node.
+/// again, unless you pass --fence. One of --fence and --drill is needed. Run this as the user who runs the node.
 #[derive(Args, Debug)]
 pub(crate) struct Promote {
     /// The node's configuration file.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: PathBuf,
     /// Declare the old cluster replaced: its nodes refuse writes as soon as they reach this one.
-    /// Refused while a majority of them answers. Leave it out for a drill.
+    /// Refused while a majority of them answers.
     #[arg(long)]
     pub(crate) fence: bool,
+    /// Let the old cluster go on, so that both accept writes. Keep its clients away from this node.
+    #[arg(long, conflicts_with = "fence")]
+    pub(crate) drill: bool,
     /// Where a copy of the store is kept meanwhile [default: the temporary directory].
     #[arg(long, value_name = "DIR")]
     pub(crate) scratch: Option<PathBuf>,

@@ -33,6 +33,12 @@ pub(crate) fn run(args: &Promote) -> Result<(), CommandError> {
             args.config.display()
         )));
     }
+    if !args.fence && !args.drill && promotion.has_fences() && promotion.left_behind().is_some() {
+        return Err(CommandError::request(
+            "say what becomes of the old cluster: with --fence it refuses writes, and with --drill both \
+             clusters accept them; nothing was changed",
+        ));
+    }
     for shard in promotion.left_out() {
         out::note(format!(
             "shard {shard} is left out: its keys continue from before their split. To keep their later \
@@ -120,7 +126,7 @@ async fn check_voters(
         (true, true) => {
             return Err(CommandError::request(format!(
                 "{found}, a majority of its voters, so it is not fenced; nothing was changed. To move \
-                 without a loss, use `weir node switch`. For a drill, leave --fence out"
+                 without a loss, use `weir node switch`. For a drill, use --drill"
             )));
         }
         (true, false) => {

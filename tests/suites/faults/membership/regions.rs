@@ -120,7 +120,8 @@ fn bring_back_the_lost_entry(deployment: &Deployment) {
 fn a_drill_stops_nothing_and_no_command_chooses_between_the_two_clusters() {
     let mut deployment = with_standby(1);
     deployment.nodes[1].kill();
-    let said = deployment.run("promote --yes --config node-2/node.toml").unwrap();
+    deployment.assert_refused("promote --yes --config node-2/node.toml", "with --drill both");
+    let said = deployment.run("promote --drill --yes --config node-2/node.toml").unwrap();
     assert!(said.contains("is not fenced"), "{said}");
     deployment.nodes[1].start().unwrap();
     assert!(wait_for_problems(&deployment, 0, &["other_cluster"]).contains("Keep its data"));

@@ -255,7 +255,7 @@ fn a_promoted_survivor_keeps_all_that_it_had_admits_no_old_node_and_grows_again(
     ];
     client(&deployment, 0).ask_all(lines.map(String::from)).unwrap();
     let before = answers(&deployment);
-    let promote = "promote --config node-1/node.toml";
+    let promote = "promote --drill --config node-1/node.toml";
     deployment.assert_refused(promote, "stop it first");
     deployment.nodes[..2].iter_mut().for_each(Node::kill);
 

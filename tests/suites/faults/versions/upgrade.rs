@@ -115,7 +115,9 @@ fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
         let mut cluster = stored.cluster();
         cluster.nodes.truncate(1);
         let file = cluster.nodes[0].file.to_str().unwrap();
-        let promoted = run(&["promote", "--yes", "--config", file]).unwrap();
+        let mut promote = vec!["promote", "--yes", "--config", file];
+        promote.extend((format >= base::Feature::Fences.since().0).then_some("--drill"));
+        let promoted = run(&promote).unwrap();
         assert!(promoted.status.success(), "{promoted:?}");
         cluster.start_all().unwrap();
         stored.check(&cluster);

@@ -180,7 +180,8 @@ impl Promotion {
         Ok(())
     }
 
-    fn has_fences(&self) -> bool {
+    /// Whether the cluster's format is new enough for a fence.
+    pub fn has_fences(&self) -> bool {
         self.plan.meta.format().has(Feature::Fences)
     }
 
