@@ -24,6 +24,15 @@
 {{- fail "console.ingress.enabled needs console.enabled and console.ingress.host" }}
 {{- end }}
 
+{{- if not $values.tls.endsElsewhere }}
+{{- if and $values.console.ingress.enabled (not $values.console.ingress.tlsSecret) }}
+{{- fail "passwords would reach the Ingress in the clear: set console.ingress.tlsSecret, or tls.endsElsewhere=true if a proxy in front of it ends TLS" }}
+{{- end }}
+{{- if and (ne $values.service.type "ClusterIP") (not $values.tls.clients.enabled) }}
+{{- fail (printf "passwords would reach the %s in the clear: set tls.clients.enabled, or tls.endsElsewhere=true if a proxy in front of it ends TLS" $values.service.type) }}
+{{- end }}
+{{- end }}
+
 {{- with $values.monitoring }}
 {{- if and .podMonitor.enabled (not .podMonitor.loginSecret) }}
 {{- fail "monitoring.podMonitor.enabled needs monitoring.podMonitor.loginSecret: /metrics asks for a login" }}

@@ -3,6 +3,7 @@
 pub(crate) mod authority;
 mod bad_input;
 mod certificates;
+mod closed;
 mod encryption;
 mod fuzzing;
 mod locked_out;

@@ -52,6 +52,11 @@ impl TlsFiles {
         Self { certificate, key, authorities, node }
     }
 
+    /// Whether the other side's certificate is verified.
+    pub fn has_authorities(&self) -> bool {
+        self.authorities.is_some()
+    }
+
     pub fn read(&self) -> Result<Credentials, SecurityFileError> {
         let own = KeyedCertificate {
             certificate: read(&self.certificate)?,

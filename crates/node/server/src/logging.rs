@@ -4,6 +4,7 @@ mod queue;
 
 use std::fs::File;
 use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -104,6 +105,7 @@ fn open(path: &Path) -> Result<File, ServerFailure> {
     File::options()
         .append(true)
         .create(true)
+        .mode(0o640)
         .open(path)
         .map_err(|source| MachineError::AuditFile { path: path.to_owned(), source }.into())
 }

@@ -116,7 +116,7 @@ fn a_node_of_any_release_is_promoted_whole_and_keeps_its_format() {
         cluster.nodes.truncate(1);
         let file = cluster.nodes[0].file.to_str().unwrap();
         let mut promote = vec!["promote", "--yes", "--config", file];
-        promote.extend((format >= base::Feature::Fences.since().0).then_some("--drill"));
+        promote.extend((format >= base::Feature::Fences.since().number()).then_some("--drill"));
         let promoted = run(&promote).unwrap();
         assert!(promoted.status.success(), "{promoted:?}");
         cluster.start_all().unwrap();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use base::ShardId;
@@ -135,7 +136,18 @@ pub(super) fn open_db(dir: &Path, options: Options) -> Result<sled::Db, Error> {
     try_open_db(dir, options)
 }
 
+/// Closes the directory to other accounts, since sled lets everybody read its files.
+fn make_private(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    match fs::set_permissions(dir, fs::Permissions::from_mode(0o700)) {
+        // The directory belongs to another account, which has shared it on purpose.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        changed => changed,
+    }
+}
+
 fn try_open_db(dir: &Path, options: Options) -> Result<sled::Db, Error> {
+    make_private(dir)?;
     sled::Config::new()
         .path(dir)
         .cache_capacity(options.cache_bytes)

@@ -187,6 +187,11 @@ fn a_slip_in_the_values_is_refused_by_name() {
         ("tls.clients.enabled=true", "needs tls.clients.existingSecret"),
         ("tls.clients.existingSecret=own", "no effect without tls.clients.enabled"),
         ("console.ingress.enabled=true", "needs console.enabled"),
+        (
+            "console.enabled=true console.ingress.enabled=true console.ingress.host=h",
+            "reach the Ingress in the clear",
+        ),
+        ("service.type=LoadBalancer", "reach the LoadBalancer in the clear"),
         ("monitoring.podMonitor.enabled=true", "needs monitoring.podMonitor.loginSecret"),
         ("monitoring.alerts.enabled=true", "needs monitoring.podMonitor.enabled"),
         ("backup.url=s3://bucket", "both backup.enabled and backup.url"),

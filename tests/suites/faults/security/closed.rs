@@ -1,0 +1,31 @@
+//! What a node keeps from other accounts and from clients without being asked.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use tests::cluster::Deployment;
+
+#[test]
+fn a_store_is_closed_to_other_accounts_and_a_certificate_that_nobody_needs_is_a_problem() {
+    let mut deployment = Deployment::start(1, "--tls --replicas 1").unwrap();
+    deployment.nodes[0].stop().unwrap();
+    let store = deployment.path("node-1/data/store");
+    fs::set_permissions(&store, Permissions::from_mode(0o755)).unwrap();
+    let file = deployment.path("node-1/node.toml");
+    let text = fs::read_to_string(&file).unwrap();
+    let optional = "client_ca = \"ca.pem\"\n[log]\naudit_file = \"audit\"";
+    fs::write(&file, text.replace("require = true", optional)).unwrap();
+    deployment.uses_tls = false;
+    deployment.nodes[0].start().unwrap();
+
+    tests::wait::until("the problem", tests::timeouts::HANG_LIMIT, || {
+        let output = deployment.command("status")?.output()?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        anyhow::ensure!(said.contains("a client without TLS needs no certificate"), said);
+        Ok(())
+    })
+    .unwrap();
+    let mode_of = |path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    assert_eq!(mode_of(store), 0o700);
+    assert_eq!(mode_of(deployment.path("node-1/audit")) & !0o640, 0);
+}
