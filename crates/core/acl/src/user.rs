@@ -138,6 +138,16 @@ impl User {
         (self.needs_no_password || password.map(hash).is_some_and(matches)) && self.is_on
     }
 
+    /// This user, unless it needs no password. Then it gets the passwords of `other`.
+    #[must_use]
+    pub fn or_passwords_of(self, other: &Self) -> Self {
+        if !self.needs_no_password {
+            return self;
+        }
+        let Self { needs_no_password, follows_file, .. } = *other;
+        Self { needs_no_password, follows_file, hashes: other.hashes.clone(), ..self }
+    }
+
     /// False after the rule `off`.
     pub fn is_on(&self) -> bool {
         self.is_on

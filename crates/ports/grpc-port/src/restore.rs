@@ -189,7 +189,12 @@ impl ClusterData {
         }
         let user = |it: &v1::Part| {
             acl::check_name(&it.name)?;
-            Ok((it.name.to_vec(), Some(acl::User::decode(&it.value)?.encode())))
+            let mut user = acl::User::decode(&it.value)?;
+            // A backup of an open cluster must not open this one.
+            if let Some(own) = access.find(&it.name) {
+                user = user.or_passwords_of(&own.user);
+            }
+            Ok((it.name.to_vec(), Some(user.encode())))
         };
         match access.change(|_| self.users.iter().map(user).collect()).await.map_err(failure) {
             Ok(_) => Ok(()),

@@ -29,3 +29,15 @@ fn a_store_is_closed_to_other_accounts_and_a_certificate_that_nobody_needs_is_a_
     assert_eq!(mode_of(store), 0o700);
     assert_eq!(mode_of(deployment.path("node-1/audit")) & !0o640, 0);
 }
+
+#[test]
+fn the_backup_of_a_cluster_without_a_password_takes_none_away() {
+    let old = Deployment::start(1, "--replicas 1").unwrap();
+    old.client(&old.nodes[0].resp()).unwrap().ask("ACL SETUSER default nopass -flushall");
+    old.run("backup saved").unwrap();
+    let new = Deployment::start(1, "--replicas 1").unwrap();
+    new.run(&format!("restore {}", old.path("saved").display())).unwrap();
+    let address = new.nodes[0].resp();
+    assert!(tests::client::Client::open(&address).unwrap().text("XLEN s").starts_with("-NOAUTH"));
+    assert!(new.client(&address).unwrap().text("FLUSHALL").starts_with("-NOPERM"));
+}
