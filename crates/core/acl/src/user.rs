@@ -148,6 +148,16 @@ impl User {
         Self { needs_no_password, follows_file, hashes: other.hashes.clone(), ..self }
     }
 
+    /// The hashes with which a client can log in. The empty one stands for no password.
+    pub fn login_hashes(&self) -> impl Iterator<Item = &[u8]> {
+        self.hashes.iter().map(Vec::as_slice).chain(self.needs_no_password.then_some(&[][..]))
+    }
+
+    /// The one among [`User::login_hashes`] by which a client with this password is admitted.
+    pub fn login_hash_of(&self, password: &[u8]) -> Vec<u8> {
+        if self.needs_no_password { Vec::new() } else { hash(password) }
+    }
+
     /// False after the rule `off`.
     pub fn is_on(&self) -> bool {
         self.is_on

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use acl::{Command, DEFAULT, Object, Permission, Request};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use node_config::Password;
 use shard_api::problem::{Problem, ProblemRecord};
 
 use super::audit;
@@ -43,6 +44,8 @@ impl From<Rejection> for CallFailure {
 pub struct Caller {
     pub access: Arc<Access>,
     pub(super) login: Login,
+    /// What it has logged in with; empty if it has sent none.
+    pub(super) password: Password,
     /// What the caller may do as the holder of a token. `login` is then its issuer.
     pub token: Option<AccessToken>,
     from: String,
@@ -71,30 +74,39 @@ impl Caller {
         from: String,
         port: &'static str,
     ) -> Result<Self, Rejection> {
-        let login = match credentials {
+        let login = match &credentials {
             None => access.anonymous().ok_or(Rejection::NoPassword)?,
             Some((name, password)) => {
-                let mut login = access.log_in(&name, Some(&password));
+                let mut login = access.log_in(name, Some(password));
                 // A cluster without users and passwords ignores the header, which a proxy may have
                 // added.
                 if login.is_none() && !access.has_users() {
                     login = access.anonymous();
                 }
                 let Some(login) = login else {
-                    access.denials.record(FAILED_LOGIN, port, &name, format!("addr={from}"));
+                    access.denials.record(FAILED_LOGIN, port, name, format!("addr={from}"));
                     return Err(Rejection::WrongPassword);
                 };
                 login
             }
         };
-        Ok(Self { access: Arc::clone(access), login, token: None, from, port })
+        let password = Password::new(credentials.unwrap_or_default().1);
+        Ok(Self { access: Arc::clone(access), login, password, token: None, from, port })
     }
 
     /// Authenticates the holder of an access token.
     pub fn with_token(access: &Arc<Access>, text: &str, from: String) -> Result<Self, TokenError> {
         let token = AccessToken::verify(access, text)?;
         let login = token.issuer(access)?;
-        Ok(Self { access: Arc::clone(access), login, token: Some(token), from, port: "http" })
+        let password = Password::new("");
+        Ok(Self {
+            access: Arc::clone(access),
+            login,
+            password,
+            token: Some(token),
+            from,
+            port: "http",
+        })
     }
 
     /// Completes once the caller's token is no longer valid, and never without a token.

@@ -16,6 +16,9 @@ use crate::rights::Operation;
 
 const ALGORITHM: Algorithm = Algorithm::HS256;
 
+/// How often an idle response checks its token. A changed password file wakes nobody.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
 /// Tells a token from a password that is some other JWT.
 const TYPE: &str = "weir+jwt";
 
@@ -35,6 +38,9 @@ struct Claims {
     issuer: String,
     /// Tells the issuer from a later user of the same name.
     issuer_created: u64,
+    /// A keyed hash of the password with which the issuer had logged in. The token ends with that password. Tokens from
+    /// nodes of 0.8.0 lack it.
+    issued_with: Option<String>,
     #[serde(rename = "sub")]
     subject: String,
     #[serde(rename = "exp")]
@@ -62,6 +68,15 @@ pub struct AccessToken {
 /// Whether a text claims to be an access token.
 pub fn is_token(text: &str) -> bool {
     jsonwebtoken::decode_header(text).is_ok_and(|header| header.typ.as_deref() == Some(TYPE))
+}
+
+/// A token's holder can read its claims. Without the key, it could guess passwords by the stored hash.
+fn keyed_hash(login_hash: &[u8], key: &[u8]) -> String {
+    // No signed part of a token begins like this, so the result can't serve as a signature.
+    let message = [b"password ", login_hash].concat();
+    let signed = EncodingKey::from_secret(key)
+        .and_then(|key| jsonwebtoken::crypto::sign(&message, &key, ALGORITHM));
+    signed.expect("HMAC takes any key that is not empty")
 }
 
 impl Claims {
@@ -121,7 +136,16 @@ impl AccessToken {
         let issuer = access.find(self.claims.issuer.as_bytes());
         issuer
             .filter(|it| !is_revoked && it.created == self.claims.issuer_created && it.user.is_on())
+            .filter(|it| self.has_password(access, it))
             .ok_or(TokenError::Invalid)
+    }
+
+    /// Whether the issuer still has the password with which it has issued the token.
+    fn has_password(&self, access: &Access, issuer: &Login) -> bool {
+        self.claims.issued_with.as_ref().is_none_or(|issued_with| {
+            let user = access.with_passwords(issuer);
+            user.login_hashes().any(|it| keyed_hash(it, &self.signed_by.0) == *issued_with)
+        })
     }
 
     /// Returns the issuer, whose rules must allow the request, too.
@@ -140,7 +164,8 @@ impl AccessToken {
             if let Err(error) = self.issuer(access) {
                 return error;
             }
-            drop(tokio::time::timeout(self.time_left(access), access.newer_than(revision)).await);
+            let wait = self.time_left(access).min(CHECK_INTERVAL);
+            drop(tokio::time::timeout(wait, access.newer_than(revision)).await);
         }
     }
 }
@@ -166,6 +191,7 @@ mod tests {
         Claims {
             issuer: "default".into(),
             issuer_created: 0,
+            issued_with: Some(keyed_hash(b"", KEY)),
             subject: "ada".into(),
             expires_s: 900,
             scope: Scope::Stream("s".into()),

@@ -96,8 +96,10 @@ fn a_token_never_allows_more_than_its_issuer_and_each_subject_has_its_own_idempo
     add_issuer(&cluster);
     api.send("post", "/v1/tokens", &json!({ "stream": "t", "read": true }), &ISSUER)
         .assert_refused(403, "NO_PERMISSION");
+    api.send("post", "/v1/tokens", &json!({ "prefix": "s:7", "read": true }), &ISSUER)
+        .assert_refused(400, "BAD_TOKEN_REQUEST");
     let of =
-        |subject: &str| issue(&api, &json!({ "prefix": "s", "append": true, "subject": subject }));
+        |subject: &str| issue(&api, &json!({ "stream": "s", "append": true, "subject": subject }));
     let append = |token: &str| {
         api.send(
             "post",
@@ -110,7 +112,11 @@ fn a_token_never_allows_more_than_its_issuer_and_each_subject_has_its_own_idempo
     assert_eq!(append(&adas).ok(), append(&of("ada")).ok());
     assert_ne!(append(&adas).ok(), append(&of("ben")).ok());
 
-    cluster.client(0).ask("ACL SETUSER backend resetkeys ~s:*");
+    cluster.client(0).ask("ACL SETUSER backend >newer");
+    append(&adas).ok();
+    cluster.client(0).ask("ACL SETUSER backend <b");
+    append(&adas).assert_refused(401, "TOKEN_INVALID");
+    cluster.client(0).ask("ACL SETUSER backend >b resetkeys ~s:*");
     append(&adas).assert_refused(403, "NO_PERMISSION");
     cluster.client(0).ask("ACL DELUSER backend");
     add_issuer(&cluster);

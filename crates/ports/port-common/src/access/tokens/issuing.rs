@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::{Claims, Scope};
+use super::{Claims, Scope, keyed_hash};
 use crate::access::caller::Caller;
 use crate::access::directory::Login;
 use crate::checks::at_most;
@@ -50,6 +50,8 @@ pub async fn issue(
         access.try_replace_token_key(0).await.map_err(|error| error.failure(shards))?;
     }
     let secret = access.token_secret().ok_or_else(CallFailure::users_not_current)?;
+    let login_hash = access.with_passwords(&caller.login).login_hash_of(&caller.password.bytes());
+    let claims = Claims { issued_with: Some(keyed_hash(&login_hash, &secret.0)), ..claims };
     Ok(Issued { token: claims.sign(&secret.0), expires_ms: claims.expires_s * 1000 })
 }
 
@@ -72,6 +74,12 @@ impl TokenRequest {
             (true, false) if prefix.ends_with('*') => {
                 return Err(invalid("a prefix is no pattern; leave out its *"));
             }
+            (true, false) if prefix.ends_with(char::is_alphanumeric) => {
+                return Err(invalid(
+                    "end the prefix with a separator, as in `chat:7:`, since `chat:7` would also cover `chat:71`; \
+                     for one stream, use `stream`",
+                ));
+            }
             (true, false) => Scope::Prefix(prefix),
             _ => return Err(invalid("a token needs either a `stream` or a `prefix`")),
         };
@@ -79,6 +87,7 @@ impl TokenRequest {
             issuer: String::from_utf8(issuer.name.to_vec())
                 .map_err(|_| invalid("the user's name is not UTF-8"))?,
             issuer_created: issuer.created,
+            issued_with: None,
             subject: if subject.is_empty() { base::random_hex(24) } else { subject },
             expires_s: (now_ms + ttl_ms).div_ceil(1000),
             scope,
