@@ -55,11 +55,11 @@ fn settings_of_clients_that_cannot_work_are_named_in_the_log() {
     let cluster = one_node();
     let mut client = cluster.client(0);
     let selected = client.text("SELECT 1");
-    assert!(selected.contains("goes on reading and writing there"), "{selected}");
+    assert!(selected.contains("only database 0"), "{selected}");
     client.ask("SENTINEL GET-MASTER-ADDR-BY-NAME misspelt");
     client.ask("CLIENT SETINFO LIB-NAME GlidePy");
     client.ask("INFO REPLICATION");
-    for words in ["reads and writes database 0", "name=misspelt", "Primary conflict"] {
+    for words in ["selects a database other than 0", "name=misspelt", "Primary conflict"] {
         let node = &cluster.nodes[0];
         let is_logged =
             || node.log_text().contains(words).then_some(()).with_context(|| node.log_end());

@@ -450,6 +450,12 @@ pub(super) static SECURITY: SectionSpec = SectionSpec {
             "`true` lets the node listen on other addresses than loopback without authentication.",
         ),
         key(
+            "share_database",
+            Flag,
+            Default("false"),
+            "`true` lets a Redis client that has asked for another database use the keys of database 0, as Laravel's cache does.",
+        ),
+        key(
             "password_file",
             Path,
             Computed("no password"),

@@ -17,6 +17,8 @@ use super::passwords::{Password, PasswordFile};
 pub struct Security {
     /// Allows listeners off loopback without authentication.
     pub insecure: bool,
+    /// Lets a client whose SELECT was refused use database 0 all the same.
+    pub shares_database: bool,
     /// The passwords of the user `default`, until ACL changes them.
     pub password: Option<Password>,
     /// The file with the passwords.
@@ -61,7 +63,8 @@ pub(super) fn read(
         password = Some(file.read().map_err(|error| found.refuse(error.to_string()))?);
         password_file = Some(file);
     }
-    let security = Security { insecure, password, password_file, clients, peers };
+    let shares_database = section.get("share_database")?.flag()?;
+    let security = Security { insecure, shares_database, password, password_file, clients, peers };
     check_listeners(document, listen, &security)?;
     Ok(security)
 }

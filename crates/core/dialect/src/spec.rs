@@ -32,6 +32,12 @@ impl Spec {
         acl::Command::named(&self.path())
     }
 
+    /// Whether Redis would run this command in the connection's database.
+    pub fn uses_database(&self) -> bool {
+        self.keys != Keys::None
+            || matches!(self.name, "DBSIZE" | "FLUSHDB" | "KEYS" | "RANDOMKEY" | "SCAN")
+    }
+
     /// Whether the command's arity allows a request with `args_count` arguments.
     pub fn accepts(&self, args_count: usize) -> bool {
         let wanted = self.arity.unsigned_abs() as usize;

@@ -162,10 +162,11 @@ impl ClientState {
         }
     }
 
-    /// Refuses a FLUSHDB or a transaction that is meant for another database. This method must be called for
+    /// Refuses a command or a transaction that is meant for another database. This method must be called for
     /// every request, even a SELECT that the user may not send.
     pub(crate) fn refuse_if_other_database(
         &mut self,
+        port: &PortState,
         spec: &Spec,
         args: Args<'_>,
     ) -> Result<(), SyntaxError> {
@@ -176,7 +177,11 @@ impl ClientState {
                     return Err(SyntaxError::SelectOther);
                 }
             }
-            "FLUSHDB" if self.wants_other_database => return Err(SyntaxError::FlushOfOther),
+            _ if !self.wants_other_database => {}
+            "FLUSHDB" => return Err(SyntaxError::FlushOfOther),
+            _ if spec.uses_database() && !port.options.shares_database => {
+                return Err(SyntaxError::KeysOfOther);
+            }
             _ => {}
         }
         Ok(())

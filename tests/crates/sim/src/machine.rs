@@ -149,6 +149,7 @@ impl Machine {
             memory_bytes,
             output_bytes_max: 64 << 20,
             sentinel_names: Vec::new(),
+            shares_database: false,
             unsupported: Default::default(),
         };
         let resp = resp_port::Handle::open(options, address(), shards.clone(), self.clock.clone());

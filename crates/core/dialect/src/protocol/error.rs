@@ -252,11 +252,13 @@ pub enum SyntaxError {
     OutOfRange { max: u32 },
     #[error("ERR DB index is out of range")]
     DbIndex,
-    #[error(
-        "ERR DB index is out of range: Weir has only database 0, and this connection goes on \
-         reading and writing there"
-    )]
+    #[error("ERR DB index is out of range: Weir has only database 0")]
     SelectOther,
+    #[error(
+        "ERR this connection has asked for another database, but would use database 0; send SELECT 0 and \
+         give its keys a prefix, or set security.share_database = true"
+    )]
+    KeysOfOther,
     #[error(
         "ERR FLUSHDB would delete database 0, since this connection could not select another; send \
          SELECT 0 first if you mean that"

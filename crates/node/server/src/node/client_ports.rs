@@ -130,6 +130,7 @@ fn resp_options(
         memory_bytes: limits.memory,
         output_bytes_max: size(limits.output_bytes_max),
         unsupported: problems.unsupported.clone(),
+        shares_database: config.node.security.shares_database,
         sentinel_names: [
             &config.cluster.sentinel_names[..],
             std::slice::from_ref(&config.cluster.name),

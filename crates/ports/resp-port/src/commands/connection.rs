@@ -34,8 +34,7 @@ pub(crate) fn select(context: &mut HandlerContext<'_>, args: Args<'_>) -> Result
             tracing::warn!(
                 client = %context.session.client.address,
                 database,
-                "a client selects a database other than 0, the only one; if it ignores the error, \
-                 as ioredis does, it reads and writes database 0: use a prefix for its keys instead"
+                "a client selects a database other than 0, the only one: give it database 0 and a prefix for its keys"
             );
         }
         return Err(SyntaxError::SelectOther);

@@ -150,7 +150,8 @@ impl<S: Socket> Connection<S> {
 
             self.session.client.update_info(|info| info.last_command = Some(&row.spec));
             let uncached = self.session.refuse_if_cached(&row.spec, &self.args);
-            let in_database = self.session.refuse_if_other_database(&row.spec, &self.args);
+            let in_database =
+                self.session.refuse_if_other_database(&self.port, &row.spec, &self.args);
             match self.authorize(&row.spec).and(uncached).and(in_database) {
                 Ok(()) => {
                     started += 1;

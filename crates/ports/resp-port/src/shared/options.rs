@@ -42,4 +42,6 @@ pub struct Options {
     /// The names by which Sentinel's clients find the cluster, beside `mymaster`.
     pub sentinel_names: Vec<String>,
     pub unsupported: UnsupportedRequests,
+    /// Whether a client whose SELECT was refused may use database 0 all the same.
+    pub shares_database: bool,
 }

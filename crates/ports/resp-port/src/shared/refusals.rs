@@ -14,8 +14,7 @@ use super::port::PortState;
 /// Clients send these to learn what a server has.
 const PROBES: [&str; 1] = ["FT._LIST"];
 
-const FOR_DATABASES: &str = "give the client database 0 and a prefix for its keys. If it ignores the \
-                             error, it reads and writes database 0";
+const FOR_DATABASES: &str = "give the client database 0 and a prefix for its keys";
 const FOR_SCRIPTS: &str = "change the script: docs/reference/scripts.md says what Weir runs";
 const FOR_SIZES: &str =
     "send smaller values, or see docs/reference/limits.md for the limits that you can raise";

@@ -58,6 +58,7 @@ impl Checker {
             memory_bytes: 1 << 30,
             output_bytes_max: 1 << 20,
             sentinel_names: Vec::new(),
+            shares_database: false,
             unsupported: Default::default(),
         };
         let shards = PortShards::new(sample::shard(), Default::default());

@@ -118,7 +118,7 @@ pub(super) static ROWS: &[Row] = &[
     row("SELECT", 2, NoKeys, FAST, Local(connection::select),
         &doc(DocGroup::Connection, "1.0.0", "O(1)", "Selects database 0, the only one.")
             .with_syntax("0")
-            .with_differences("there is one database. After the error for another one, the connection still uses database 0.")),
+            .with_differences("there is one database. After the error for another one, commands on keys are refused until the connection selects 0.")),
     row("SENTINEL", -2, NoKeys, NONE, Container(subcommands::SENTINEL),
         &doc(DocGroup::Sentinel, "2.8.4", "O(N) in the number of shards", "Container for the questions of Sentinel's clients.")),
     row("SHUTDOWN", -1, NoKeys, MANAGES, Local(server::shut_down),

@@ -122,6 +122,7 @@ fn options(change: impl FnOnce(&mut Options)) -> Options {
         memory_bytes: 1 << 30,
         output_bytes_max: 64 << 20,
         sentinel_names: Vec::new(),
+        shares_database: false,
         unsupported: Default::default(),
     };
     change(&mut options);

@@ -216,10 +216,10 @@ async fn refusals_that_redis_would_not_make_are_problems_but_probes_and_typos_ar
     for (request, what) in [
         ("BRPOP jobs 1", "the command BRPOP once, last for mailer at 127.0.0.1:"),
         ("brpop jobs 1", "the command BRPOP 2 times"),
-        ("SELECT 1", "a database other than 0"),
         ("EVAL struct.pack() 0", "'struct"),
         ("EVAL redis.call('lpos') 0", "cannot call LPOS"),
         ("EVAL redis.call('get','other') 0", "undeclared key"),
+        ("SELECT 1", "a database other than 0"),
     ] {
         client.call(request).await;
         let problems = unsupported.problems(NodeId(1));
@@ -228,4 +228,13 @@ async fn refusals_that_redis_would_not_make_are_problems_but_probes_and_typos_ar
             "{request}: {problems:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_setting_lets_a_client_of_another_database_use_database_0_but_not_flush_it() {
+    let server = TestServer::open_with(|options| options.shares_database = true);
+    let mut client = server.client().await;
+    assert!(client.call("SELECT 1").await.starts_with("-ERR DB index"));
+    assert_eq!(client.call("SET k v").await, "+OK");
+    assert!(client.call("FLUSHDB").await.starts_with("-ERR FLUSHDB would delete database 0"));
 }
