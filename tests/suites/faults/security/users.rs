@@ -321,6 +321,8 @@ fn administration_is_audited_without_passwords() {
     ] {
         admin.text(line);
     }
+    admin.text("ACL DRYRUN u AUTH secret");
+    assert!(!admin.text("SLOWLOG GET 100").contains("secret"));
     log_in(&cluster, 0, "u").text("FLUSHALL");
     tests::shell::printed(&cluster, &["user", "rm", "u"], "");
     let text = std::fs::read_to_string(cluster.dir().join("audit")).unwrap();

@@ -224,7 +224,7 @@ impl PortState {
     }
 
     pub(crate) fn show_to_monitors(&self, spec: &Spec, client: &Client, args: &[Bytes]) {
-        if redact::may_show(spec) {
+        if redact::may_show(spec, args) {
             self.clients.send_to_monitors(|| {
                 redact::monitor_line(self.clock.wall_ms(), client.address, args)
             });
@@ -258,8 +258,8 @@ impl PortState {
         let ms = took.as_millis();
         let settings = &self.settings;
         if us >= settings.slow_us.get().into()
-            && redact::may_show(spec)
             && let Some(first) = requests.next()
+            && redact::may_show(spec, first)
         {
             let slow = SlowRequest {
                 id: 0,

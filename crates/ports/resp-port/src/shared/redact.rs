@@ -17,18 +17,24 @@ use crate::limits;
 const SLOW_ARG_ROOM_BYTES: usize = 48;
 
 /// Whether other clients may see a request. Commands that are allowed before authentication may
-/// hold a password.
-pub(crate) fn may_show(spec: &Spec) -> bool {
-    !spec.flags.no_auth && spec.name != "SETUSER"
+/// hold a password, and so may the request that ACL DRYRUN tries.
+pub(crate) fn may_show(spec: &Spec, args: &[Bytes]) -> bool {
+    match (spec.container, spec.name) {
+        (Some("ACL"), "SETUSER" | "DRYRUN") => false,
+        (Some("CONFIG"), "SET") => !args.iter().any(|arg| names_password(arg)),
+        _ => !spec.flags.no_auth,
+    }
+}
+
+/// Whether the value of this setting of Redis is a password.
+fn names_password(name: &[u8]) -> bool {
+    let name = name.to_ascii_lowercase();
+    name.ends_with(b"pass") || name.ends_with(b"auth")
 }
 
 /// Formats a request for the audit log, with its passwords hidden.
 pub(crate) fn for_audit(spec: &Spec, args: &[Bytes]) -> String {
     let sets_user = spec.name == "SETUSER";
-    let names_password = |name: &[u8]| {
-        let name = name.to_ascii_lowercase();
-        name.ends_with(b"pass") || name.ends_with(b"auth")
-    };
     audit::words(args, |at, word| {
         // A command, its subcommand and the first argument are never secret.
         if at <= 2 {

@@ -238,3 +238,17 @@ async fn a_setting_lets_a_client_of_another_database_use_database_0_but_not_flus
     assert_eq!(client.call("SET k v").await, "+OK");
     assert!(client.call("FLUSHDB").await.starts_with("-ERR FLUSHDB would delete database 0"));
 }
+
+#[tokio::test]
+async fn a_refused_setting_of_a_password_is_not_in_the_slow_log() {
+    let server = TestServer::open();
+    let mut client = server.client().await;
+    client.call("CONFIG SET slowlog-log-slower-than 0").await;
+    for line in
+        ["CONFIG SET requirepass secret", "CONFIG SET hz 10 MasterAuth secret", "CONFIG SET hz 11"]
+    {
+        assert!(client.call(line).await.starts_with("-ERR"));
+    }
+    let logged = client.call("SLOWLOG GET").await;
+    assert!(logged.contains("'hz', '11'") && !logged.contains("secret"), "{logged}");
+}
