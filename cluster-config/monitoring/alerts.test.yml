@@ -301,9 +301,18 @@ tests:
               summary: 'Messages between a and node 2 do not arrive.'
               runbook: docs/operations/recovery.md#a-node-or-a-link-is-sick
   - input_series:
+      - {series: 'weir_debezium_events_dropped_total{job="weir",instance="a"}', values: '0 0 1x10'}
       - {series: 'weir_unsupported_requests_count{job="weir",instance="a",request="the command BLPOP"}', values: '0 0 1x10'}
     interval: 1m
     alert_rule_test:
+      - {alertname: WeirDebeziumDropsEvents, eval_time: 1m}
+      - alertname: WeirDebeziumDropsEvents
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "weir", instance: "a"}
+            exp_annotations:
+              summary: 'Debezium has dropped events that a had refused.'
+              runbook: docs/operations/recovery.md#a-client-needs-what-weir-lacks
       - {alertname: WeirUnsupportedRequests, eval_time: 1m}
       - alertname: WeirUnsupportedRequests
         eval_time: 3m

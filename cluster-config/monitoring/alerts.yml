@@ -137,8 +137,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has refused {{ $labels.request }}."
           runbook: docs/operations/recovery.md#a-client-needs-what-weir-lacks
+      - alert: WeirDebeziumDropsEvents
+        expr: increase(weir_debezium_events_dropped_total[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Debezium has dropped events that {{ $labels.instance }} had refused."
+          runbook: docs/operations/recovery.md#a-client-needs-what-weir-lacks
       - alert: WeirProblem
-        expr: weir_problems_count{kind!~"unreachable|link_stalled|disk_hung|node_slow|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held|unsupported|connections_refused|requests_refused|entries_lost|backlog_full"} > 0
+        expr: weir_problems_count{kind!~"unreachable|link_stalled|disk_hung|node_slow|no_leader|disk_full|appends_refused|memory_low|memory_full|archive_damage|shard_clock|standby_behind|fenced|other_cluster|retention_held|unsupported|connections_refused|requests_refused|entries_lost|events_dropped|backlog_full"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:

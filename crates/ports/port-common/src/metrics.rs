@@ -35,7 +35,7 @@ pub use observations::{
     observe_good_backup,
 };
 pub use page::page;
-pub use refusals::{observe_connection_refused, observe_error_reply};
+pub use refusals::{observe_connection_refused, observe_dropped_event, observe_error_reply};
 pub use subjects::Port;
 use table::METRICS;
 use text::Page;

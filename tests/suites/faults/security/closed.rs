@@ -3,7 +3,10 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
+use tests::client::Client;
 use tests::cluster::Deployment;
+use tests::timeouts::HANG_LIMIT;
+use tests::wait;
 
 #[test]
 fn a_store_is_closed_to_other_accounts_and_a_certificate_that_nobody_needs_is_a_problem() {
@@ -18,13 +21,7 @@ fn a_store_is_closed_to_other_accounts_and_a_certificate_that_nobody_needs_is_a_
     deployment.uses_tls = false;
     deployment.nodes[0].start().unwrap();
 
-    tests::wait::until("the problem", tests::timeouts::HANG_LIMIT, || {
-        let output = deployment.command("status")?.output()?;
-        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
-        anyhow::ensure!(said.contains("a client without TLS needs no certificate"), said);
-        Ok(())
-    })
-    .unwrap();
+    wait_for_status(&deployment, "a client without TLS needs no certificate");
     let mode_of = |path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode_of(store), 0o700);
     assert_eq!(mode_of(deployment.path("node-1/audit")) & !0o640, 0);
@@ -38,6 +35,26 @@ fn the_backup_of_a_cluster_without_a_password_takes_none_away() {
     let new = Deployment::start(1, "--replicas 1").unwrap();
     new.run(&format!("restore {}", old.path("saved").display())).unwrap();
     let address = new.nodes[0].resp();
-    assert!(tests::client::Client::open(&address).unwrap().text("XLEN s").starts_with("-NOAUTH"));
+    assert!(Client::open(&address).unwrap().text("XLEN s").starts_with("-NOAUTH"));
     assert!(new.client(&address).unwrap().text("FLUSHALL").starts_with("-NOPERM"));
+}
+
+#[test]
+fn status_counts_the_events_that_debezium_drops() {
+    let deployment = Deployment::start(1, "--replicas 1").unwrap();
+    let mut sink = deployment.client(&deployment.nodes[0].resp()).unwrap();
+    sink.ask("CLIENT SETNAME debezium:redis:sink");
+    sink.ask("SET events text");
+    (0..2).for_each(|_| assert!(sink.text("XADD events * f v").starts_with("-WRONGTYPE")));
+    wait_for_status(&deployment, "Debezium has lately dropped 2 events");
+}
+
+fn wait_for_status(deployment: &Deployment, words: &str) {
+    wait::until(words, HANG_LIMIT, || {
+        let output = deployment.command("status")?.output()?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        anyhow::ensure!(said.contains(words), said);
+        Ok(())
+    })
+    .unwrap();
 }

@@ -101,6 +101,8 @@ kinds! {
     RequestsRefused = "requests_refused",
     /// Entries were lately removed before their group had handled them.
     EntriesLost = "entries_lost",
+    /// Debezium's sink has lately taken an error for a success.
+    EventsDropped = "events_dropped",
     /// A group has reached its MAXBACKLOG.
     BacklogFull = "backlog_full",
     /// A rejected entry holds back others of its group.

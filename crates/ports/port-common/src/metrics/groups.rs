@@ -10,6 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base::{Clock, Feature, NodeId, ShardId};
@@ -155,6 +156,7 @@ impl Groups {
         let refused = Refused {
             groups: refusals::take_full_groups(),
             connections: Cause::Connections.count(),
+            events: refusals::EVENTS_DROPPED.load(Ordering::Relaxed),
             by_reason: refusals::shortages(),
         };
         let mut inner = self.inner.lock();

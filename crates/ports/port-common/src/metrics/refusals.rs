@@ -30,6 +30,8 @@ const SHORTAGES_OF_RESP: [&str; 3] = ["BUSY", "OOM", "DISKFULL"];
 pub(super) static WRITES_REFUSED: AtomicU64 = AtomicU64::new(0);
 pub(super) static WRITES_UNKNOWN: AtomicU64 = AtomicU64::new(0);
 pub(super) static CONNECTIONS_REFUSED: AtomicU64 = AtomicU64::new(0);
+pub(super) static EVENTS_DROPPED: AtomicU64 = AtomicU64::new(0);
+
 /// Indexed by [`Cause`].
 static REFUSALS: [AtomicU64; Cause::ALL.len()] = [const { AtomicU64::new(0) }; _];
 /// Indexed by [`Port`].
@@ -171,6 +173,11 @@ pub fn observe_connection_refused(port: Port) {
         CONNECTIONS_REFUSED.fetch_add(1, Ordering::Relaxed);
     }
     REFUSALS[Cause::Connections as usize].fetch_add(1, Ordering::Relaxed);
+}
+
+/// Debezium's sink has got an error that it takes for a success. Returns how often that has happened.
+pub fn observe_dropped_event() -> u64 {
+    EVENTS_DROPPED.fetch_add(1, Ordering::Relaxed) + 1
 }
 
 /// Counts an error reply of RESP by its code, which is its first word.

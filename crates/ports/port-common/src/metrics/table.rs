@@ -10,7 +10,7 @@ use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
     DELIVERIES_EXTENDED, JOURNAL_SYNCS, LOG_LINES_DROPPED, SCRIPTS, STARTED_AT, last_backup_s,
 };
-use super::refusals::{CONNECTIONS_REFUSED, WRITES_REFUSED, WRITES_UNKNOWN};
+use super::refusals::{CONNECTIONS_REFUSED, EVENTS_DROPPED, WRITES_REFUSED, WRITES_UNKNOWN};
 use super::series;
 
 /// All metrics, in the order in which `/metrics` lists them.
@@ -315,6 +315,11 @@ pub(super) static METRICS: &[Metric] = &[
         name: "weir_start_timestamp_seconds",
         help: "Unix time at which this process was started.",
         source: Source::Gauge(&STARTED_AT),
+    },
+    Metric {
+        name: "weir_debezium_events_dropped_total",
+        help: "Errors that no retry mends, and that Debezium's sink has taken for a success.",
+        source: Source::Counter(&EVENTS_DROPPED),
     },
     Metric {
         name: "weir_log_lines_dropped_total",

@@ -33,6 +33,8 @@ pub(super) struct Troubles {
     /// When each group has last refused an append.
     refusing: BTreeMap<Name, Duration>,
     connections: Refusals,
+    /// The events that Debezium has dropped.
+    events: Refusals,
     by_reason: BTreeMap<String, Refusals>,
 }
 
@@ -58,6 +60,7 @@ pub(super) struct Refused {
     pub(super) groups: BTreeSet<Name>,
     /// The totals since the node's start.
     pub(super) connections: u64,
+    pub(super) events: u64,
     pub(super) by_reason: BTreeMap<String, u64>,
 }
 
@@ -95,6 +98,7 @@ impl Troubles {
             }
         }
         self.connections.note(refused.connections, REFUSAL_TIME, now);
+        self.events.note(refused.events, LOSS_TIME, now);
         for (reason, total) in refused.by_reason {
             self.by_reason.entry(reason).or_default().note(total, LASTING, now);
         }
@@ -130,6 +134,11 @@ impl Troubles {
             let next_step = "raise limits.connections_max and the limit of open files, or look for a \
                              client that leaks connections";
             ProblemKind::ConnectionsRefused.at(node, cause, next_step)
+        }));
+        all.extend(self.events.run.map(|Run { count, .. }| {
+            let cause = format!("Debezium has lately dropped {count} events, which this node had refused");
+            let next_step = "remove the cause, which the node's log names, and have Debezium take a new snapshot";
+            ProblemKind::EventsDropped.at(node, cause, next_step)
         }));
         for (reason, refusals) in &self.by_reason {
             let Some(Run { count, first_at, last_at }) = refusals.run else { continue };
