@@ -26,7 +26,11 @@ pub(crate) struct Add {
     /// The new user's name.
     #[arg(value_parser = name)]
     pub(crate) name: String,
-    /// Allow it to read these keys, also as a consumer of a group. May be repeated.
+    /// Allow it only to look at these keys: their entries, groups and jobs. May be repeated.
+    #[arg(long, value_name = "PATTERN", group = "rights", value_parser = pattern)]
+    pub(crate) view: Vec<String>,
+    /// Allow it to read these keys, also as a consumer: it may create groups, and take, acknowledge, give
+    /// back and cancel their jobs. May be repeated.
     #[arg(long, value_name = "PATTERN", group = "rights", value_parser = pattern)]
     pub(crate) read: Vec<String>,
     /// Allow it to append to these keys, and to change and delete them. A worker that declares its group
@@ -37,10 +41,10 @@ pub(crate) struct Add {
     #[arg(long, value_name = "PATTERN", group = "rights", value_parser = pattern)]
     pub(crate) channel: Vec<String>,
     /// Allow it only /metrics, INFO and `weir status`.
-    #[arg(long, group = "rights", conflicts_with_all = ["read", "write", "channel", "admin"])]
+    #[arg(long, group = "rights", conflicts_with_all = ["view", "read", "write", "channel", "admin"])]
     pub(crate) monitoring: bool,
-    /// Allow it everything.
-    #[arg(long, group = "rights", conflicts_with_all = ["read", "write", "channel"])]
+    /// Allow it everything, also to change users and nodes.
+    #[arg(long, group = "rights", conflicts_with_all = ["view", "read", "write", "channel"])]
     pub(crate) admin: bool,
     /// A file with the new user's password [default: a random password].
     #[arg(long, value_name = "FILE")]

@@ -17,6 +17,9 @@ use crate::{login, out};
 const CONSUMING: &str = "+xack +xnack +xclaim +xautoclaim +xgroup|create +xgroup|createconsumer \
     +xgroup|delconsumer";
 
+/// The commands that change nothing.
+const LOOKING: &str = "+@read -@dangerous";
+
 pub(super) fn run(command: &Command) -> Result<(), CommandError> {
     match command {
         Command::Add(args) => block_on(add(args)),
@@ -107,6 +110,10 @@ fn rules(args: &Add, password: &str) -> Vec<String> {
     } else {
         rules.extend(args.channel.iter().map(|pattern| format!("&{pattern}")))
     }
+    if !args.view.is_empty() {
+        let keys: String = args.view.iter().map(|pattern| format!("%R~{pattern} ")).collect();
+        rules.push(format!("({keys}{LOOKING})"));
+    }
     if !args.read.is_empty() {
         let keys: String = args.read.iter().map(|pattern| format!("%RW~{pattern} ")).collect();
         rules.push(format!("({keys}{CONSUMING})"));
@@ -147,6 +154,7 @@ impl Row for User {
         let commands = self.rules.iter().filter(|rule| rule.starts_with(['+', '-', '(']));
         let commands = commands.map(|rule| {
             rule.replace(&format!("resetchannels -@all {CONSUMING}"), "as a consumer")
+                .replace(&format!("resetchannels -@all {LOOKING}"), "only to look")
                 .escape_debug()
                 .to_string()
         });

@@ -58,3 +58,26 @@ fn wait_for_status(deployment: &Deployment, words: &str) {
     })
     .unwrap();
 }
+
+#[test]
+fn a_viewer_can_look_and_change_nothing() {
+    let deployment = Deployment::start(1, "--replicas 1").unwrap();
+    let address = deployment.nodes[0].resp();
+    let lines = ["XADD s 1 f v", "XGROUP CREATE s g 0"];
+    deployment.client(&address).unwrap().ask_all(lines.map(String::from)).unwrap();
+    let password = deployment.add_user("ann", "--view s").unwrap().password.unwrap();
+    let mut ann = Client::open(&address).unwrap();
+    ann.ask(&format!("AUTH ann {password}"));
+    for look in ["XRANGE s - +", "XINFO GROUPS s", "XPENDING s g", "XGROUP STATE s g 1"] {
+        assert!(!ann.text(look).starts_with('-'), "{look}");
+    }
+    for change in [
+        "XREADGROUP GROUP g c STREAMS s >",
+        "XACK s g 1",
+        "XGROUP CANCEL s g 1",
+        "XGROUP CREATE s h 0",
+        "DEL s",
+    ] {
+        assert!(ann.text(change).starts_with("-NOPERM"), "{change}");
+    }
+}
