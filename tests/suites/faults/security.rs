@@ -6,5 +6,6 @@ mod certificates;
 mod closed;
 mod encryption;
 mod fuzzing;
+mod hidden_keys;
 mod locked_out;
 mod users;

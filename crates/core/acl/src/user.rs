@@ -198,6 +198,11 @@ impl User {
         self.selectors().any(|selector| selector.allows(object))
     }
 
+    /// Whether the user's rules name any key or channel.
+    pub fn has_patterns(&self) -> bool {
+        self.selectors().any(|it| !it.key_rules().is_empty() || !it.channel_rules().is_empty())
+    }
+
     /// The patterns of the channels that the user may use with all of these commands.
     pub fn channel_patterns(&self, commands: &[&'static Command]) -> Vec<Vec<u8>> {
         let allows_all = |selector: &&Selector| {

@@ -20,12 +20,7 @@ pub(super) async fn streams(
     let count = convert::page_size(request.page_size);
     let page = backend.streams(prefix, request.page_token, count).await?;
     Ok(v1::ListStreamsResponse {
-        streams: page
-            .items
-            .into_iter()
-            .filter(|it| backend.permit.sees(&it.key))
-            .map(|it| message(backend, it))
-            .collect(),
+        streams: page.items.into_iter().map(|it| message(backend, it)).collect(),
         next_page_token: page.next.unwrap_or_default(),
     })
 }

@@ -41,11 +41,11 @@ use table::METRICS;
 use text::Page;
 
 /// The page `/metrics`. Without `facts`, while the data is being opened, it has no metrics of the
-/// node and its shards.
-pub fn render(facts: Option<&Facts>, groups: &Groups) -> String {
+/// node and its shards. It names only the streams for which `sees` holds.
+pub fn render(facts: Option<&Facts>, groups: &Groups, sees: &dyn Fn(&[u8]) -> bool) -> String {
     let mut page = Page::default();
-    let groups = groups.labelled();
-    METRICS.iter().for_each(|metric| metric.show(&mut page, facts, &groups));
+    let groups = groups.labelled(sees);
+    METRICS.iter().for_each(|metric| metric.show(&mut page, facts, &groups, sees));
     page.into_text()
 }
 
@@ -54,7 +54,7 @@ pub fn render(facts: Option<&Facts>, groups: &Groups) -> String {
 pub fn render_not_ready() -> String {
     let mut page = Page::default();
     let ready = METRICS.iter().filter(|metric| matches!(metric.source, metric::Source::Ready));
-    ready.for_each(|metric| metric.show(&mut page, None, &Default::default()));
+    ready.for_each(|metric| metric.show(&mut page, None, &Default::default(), &|_| false));
     page.into_text()
 }
 

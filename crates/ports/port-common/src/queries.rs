@@ -16,6 +16,7 @@ use streams::schedule::ScheduledPage;
 use super::backend::Backend;
 use super::failure::{CallFailure, Effect, refusal_failure};
 use super::range::Cursor;
+use crate::limits::ITEMS_MAX;
 use crate::shards::Barrier;
 
 impl Backend {
@@ -53,8 +54,25 @@ impl Backend {
     }
 
     /// The first `count` streams, across all shards, whose keys begin with `prefix`, from the key `from`
-    /// on. The caller may not be allowed to see them all.
+    /// on. It leaves out those that the caller may not see, so a page may be short or empty.
     pub async fn streams(
+        &self,
+        prefix: Bytes,
+        from: Bytes,
+        count: u64,
+    ) -> Result<Page<StreamStatus>, CallFailure> {
+        let sees = |it: &StreamStatus| self.permit.sees(&it.key);
+        let mut page = self.all_streams(prefix.clone(), from, count).await?;
+        page.items.retain(sees);
+        // The caller gets the key at which the next page begins, so it must be one that it may see.
+        while let Some(hidden) = page.next.take_if(|key| !self.permit.sees(key)) {
+            let later = self.all_streams(prefix.clone(), hidden, ITEMS_MAX.into()).await?;
+            page.next = later.items.into_iter().find(sees).map(|it| it.key).or(later.next);
+        }
+        Ok(page)
+    }
+
+    async fn all_streams(
         &self,
         prefix: Bytes,
         from: Bytes,

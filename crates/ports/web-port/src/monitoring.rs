@@ -90,21 +90,28 @@ pub(super) fn not_ready_reason(status: &NodeStatus) -> String {
     }
 }
 
-/// The response to a client that may not read the metrics; `None` if it may. Reading them needs the permission
+/// Who reads the metrics; `None` if that needs no login. The error is the response to a client that may not. Reading them needs the permission
 /// for INFO. The check uses this node's last known copy of the users, because metrics matter most when the node
 /// is cut off.
-fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Response> {
+fn reader(
+    pages: &Pages,
+    from: SocketAddr,
+    headers: &HeaderMap,
+) -> Result<Option<Caller>, Box<Response>> {
     if pages.is_trusted && !pages.access.has_users() {
-        return None;
+        return Ok(None);
     }
     if pages.shards().is_none() {
-        return Some(metrics_page(metrics::render_not_ready()));
+        return Err(metrics_page(metrics::render_not_ready()).into());
     }
     let header = headers.get(header::AUTHORIZATION).map(|value| value.as_bytes());
     let caller = Caller::authenticate(&pages.access, header, from.to_string(), "http");
     let info = Operation::Monitor.command();
-    let Err(rejection) = caller.and_then(|caller| caller.check(info, [])) else { return None };
-    Some(match rejection {
+    caller.and_then(|it| it.check(info, []).map(|()| Some(it))).map_err(|it| refusal(it).into())
+}
+
+fn refusal(rejection: Rejection) -> Response {
+    match rejection {
         Rejection::Denied(why) => (StatusCode::FORBIDDEN, why + "\n").into_response(),
         Rejection::NoPassword | Rejection::WrongPassword | Rejection::Token(_) => (
             StatusCode::UNAUTHORIZED,
@@ -112,7 +119,7 @@ fn rejection(pages: &Pages, from: SocketAddr, headers: &HeaderMap) -> Option<Res
             "send a valid user and password\n",
         )
             .into_response(),
-    })
+    }
 }
 
 pub(super) async fn show_metrics(
@@ -120,10 +127,13 @@ pub(super) async fn show_metrics(
     Extension(peer): Extension<Peer>,
     headers: HeaderMap,
 ) -> Response {
-    if let Some(rejection) = rejection(&pages, peer.address, &headers) {
-        return rejection;
-    }
-    metrics_page(metrics::render(pages.facts().await.as_ref(), &pages.groups))
+    let reader = match reader(&pages, peer.address, &headers) {
+        Ok(reader) => reader,
+        Err(refusal) => return *refusal,
+    };
+    let facts = pages.facts().await;
+    let sees = |key: &[u8]| reader.as_ref().is_none_or(|it| it.sees_metrics_of(key));
+    metrics_page(metrics::render(facts.as_ref(), &pages.groups, &sees))
 }
 
 fn metrics_page(text: String) -> Response {

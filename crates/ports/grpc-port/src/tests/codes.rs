@@ -213,7 +213,8 @@ async fn a_change_of_the_nodes_says_none_only_if_it_was_refused() {
 
 /// The value of one series of the page `/metrics`; 0 if it is missing. With `prefix` cut short, the sum of several.
 fn metric(prefix: &str) -> u64 {
-    let page = metrics::render(Some(&metrics::Facts::default()), &metrics::Groups::default());
+    let page =
+        metrics::render(Some(&metrics::Facts::default()), &metrics::Groups::default(), &|_| true);
     let lines = page.lines().filter(|line| line.starts_with(prefix));
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }

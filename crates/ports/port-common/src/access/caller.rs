@@ -176,6 +176,11 @@ impl Caller {
         self.login.user.allows(object)
     }
 
+    /// Whether the metrics of a stream are shown to the user. One without any key or channel is there to monitor them all.
+    pub fn sees_metrics_of(&self, key: &[u8]) -> bool {
+        self.sees(Object::Key(key, Permission::ANY)) || !self.login.user.has_patterns()
+    }
+
     /// A problem without the names of keys that the user may not use.
     pub fn shown(&self, problem: &Problem) -> ProblemRecord {
         problem.for_reader(|key| {

@@ -243,12 +243,16 @@ impl Groups {
         (streams, ended)
     }
 
-    pub(super) fn labelled(&self) -> Labelled {
+    pub(super) fn labelled(&self, sees: &dyn Fn(&[u8]) -> bool) -> Labelled {
         let inner = self.inner.lock();
-        let labels = |(key, group): &Name| group_labels(key, group);
+        let labels = |(key, group): &Name| sees(key).then(|| group_labels(key, group));
         Labelled {
-            shown: inner.shown.iter().map(|(name, it)| (labels(name), it.clone())).collect(),
-            refusing: inner.troubles.refusing().map(labels).collect(),
+            shown: inner
+                .shown
+                .iter()
+                .filter_map(|(name, it)| Some((labels(name)?, it.clone())))
+                .collect(),
+            refusing: inner.troubles.refusing().filter_map(labels).collect(),
         }
     }
 

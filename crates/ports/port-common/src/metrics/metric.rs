@@ -107,7 +107,13 @@ impl Source {
 
 impl Metric {
     /// Adds the metric's values to `/metrics`.
-    pub(super) fn show(&self, page: &mut Page, facts: Option<&Facts>, groups: &Labelled) {
+    pub(super) fn show(
+        &self,
+        page: &mut Page,
+        facts: Option<&Facts>,
+        groups: &Labelled,
+        sees: &dyn Fn(&[u8]) -> bool,
+    ) {
         let status = facts.map(|facts| &facts.status);
         let shards = status.map_or(&[][..], |status| &status.shards);
         let shard_label = |shard: &ShardStatus| label("shard", &shard.shard.to_string());
@@ -156,10 +162,8 @@ impl Metric {
                 }
             }
             Source::Obstacles(kind) => {
-                facts
-                    .into_iter()
-                    .flat_map(|facts| obstacle_labels(facts, *kind))
-                    .for_each(|labels| add(&labels, 1));
+                let all = facts.into_iter().flat_map(|facts| obstacle_labels(facts, *kind, sees));
+                all.for_each(|labels| add(&labels, 1));
             }
             Source::Group(value) | Source::GroupCounter(value) => {
                 groups.shown.iter().for_each(|(labels, group)| add(labels, value(group)));
@@ -185,10 +189,19 @@ fn error_counts() -> impl Iterator<Item = (String, u64)> {
     })
 }
 
-fn obstacle_labels(facts: &Facts, kind: ObstacleKind) -> impl Iterator<Item = String> {
+fn obstacle_labels(
+    facts: &Facts,
+    kind: ObstacleKind,
+    sees: &dyn Fn(&[u8]) -> bool,
+) -> impl Iterator<Item = String> {
     /// The most obstacles of one kind in the metrics. The number of label values must be bounded.
     const SHOWN_MAX: usize = 100;
-    let shown = facts.diagnosis.obstacles.iter().filter(move |it| it.kind == kind).take(SHOWN_MAX);
+    let shown = facts
+        .diagnosis
+        .obstacles
+        .iter()
+        .filter(move |it| it.kind == kind && sees(&it.key))
+        .take(SHOWN_MAX);
     shown.map(|it| {
         format!("{},{}", group_labels(&it.key, &it.group), label("entry", &it.id.to_string()))
     })

@@ -28,6 +28,7 @@ fn latencies_are_cumulative_and_end_at_infinity() {
         &mut page,
         None,
         &Default::default(),
+        &|_| true,
     );
     let text = page.into_text();
     assert!(text.starts_with("# HELP weir_x_seconds X.\n# TYPE weir_x_seconds histogram\n"));
@@ -58,7 +59,7 @@ fn labels_of_different_names_differ_and_are_short() {
 
 #[test]
 fn counters_and_histograms_are_there_from_the_start() {
-    let text = render(None, &Groups::default());
+    let text = render(None, &Groups::default(), &|_| true);
     for name in [
         "weir_appends_acknowledged_total",
         "weir_append_latency_seconds",
@@ -73,7 +74,7 @@ fn every_metric_has_one_type_line_and_a_proper_name() {
     let shard =
         |id| ShardStatus { shard: ShardId(id), lag: vec![(NodeId(2), 5)], ..Default::default() };
     let status = shard_api::NodeStatus { shards: vec![shard(0), shard(1)], ..Default::default() };
-    let text = render(Some(&Facts { status, ..Facts::default() }), &Groups::default());
+    let text = render(Some(&Facts { status, ..Facts::default() }), &Groups::default(), &|_| true);
     let heads: Vec<&str> = text
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE "))
@@ -132,7 +133,8 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
         5,
         "one question for the streams, two for their groups, two for their oldest entries"
     );
-    let text = render(None, &groups);
+    assert!(!render(None, &groups, &|_| false).contains("stream=\""));
+    let text = render(None, &groups, &|_| true);
     let lag = |group: &str| format!("weir_group_lag_entries{{stream=\"s\",group=\"{group}\"}}");
     assert!(text.contains(&format!("{} 2\n", lag("h"))), "{text}");
     assert!(text.contains(&lag("g")), "{text}");
@@ -142,7 +144,10 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
     shards.update_status(|status| status.shards = vec![led_by(2)]);
     groups.read_streams.note(&Bytes::from_static(b"s"));
     groups.refresh(&backend, |_, _| None, &clock).await;
-    assert!(!render(None, &groups).contains("weir_group_lag_entries{"), "two nodes show it");
+    assert!(
+        !render(None, &groups, &|_| true).contains("weir_group_lag_entries{"),
+        "two nodes show it"
+    );
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use acl::{Object, Permission, User};
 use bytes::{Bytes, BytesMut};
 use dialect::protocol::reply::{self, ReplyForm};
 use dialect::spec::Spec;
@@ -54,6 +55,8 @@ pub(super) struct PendingRequest {
     /// When the request started, by the monotonic clock.
     pub(super) started_at: Duration,
     pub(super) outcome: Option<Outcome>,
+    /// The connection's user, unless it may do everything.
+    pub(super) limited_user: Option<Arc<User>>,
 }
 
 /// Redis's error for CLIENT UNBLOCK with ERROR.
@@ -100,7 +103,8 @@ impl PendingRequest {
                 out.error(&text);
                 Some(text)
             }
-            Some(Ok(reply)) => {
+            Some(Ok(mut reply)) => {
+                self.limited_user.iter().for_each(|user| hide_keys(&mut reply, user));
                 port.note_unsupported_calls(client, &reply);
                 if !self.has_local {
                     publishing::publish(&port.shards, &reply);
@@ -151,6 +155,18 @@ impl PendingRequest {
             output.truncate(before);
         }
         !failed
+    }
+}
+
+/// Removes the keys that a user may neither read nor write from the lists of SCAN and its relatives.
+fn hide_keys(reply: &mut Reply<Entry>, user: &User) {
+    match reply {
+        Reply::Keys(keys) | Reply::Scanned { keys, .. } => {
+            keys.retain(|key| user.allows(Object::Key(key, Permission::ANY)))
+        }
+        Reply::Transaction(steps) => steps.iter_mut().for_each(|step| hide_keys(step, user)),
+        Reply::Resolved(reply) => hide_keys(reply, user),
+        _ => {}
     }
 }
 

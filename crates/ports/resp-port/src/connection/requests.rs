@@ -478,6 +478,12 @@ impl<S: Socket> Connection<S> {
             args: std::mem::take(&mut self.args),
             started_at: self.port.clock.monotonic(),
             outcome: None,
+            limited_user: self
+                .session
+                .login()
+                .map(|it| &it.user)
+                .filter(|it| !it.may_do_everything())
+                .cloned(),
         });
     }
 

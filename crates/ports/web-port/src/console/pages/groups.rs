@@ -85,11 +85,9 @@ async fn read(visit: &Visit<'_>) -> Result<Listed, CallFailure> {
     let lister = visit.client.doing(Operation::ListStreams)?;
     let backend = visit.client.doing(Operation::ListGroups)?;
     let mut streams = lister.streams(name("prefix"), start.key.clone(), STREAMS_MAX).await?;
-    streams.items.retain(|it| {
-        it.groups_count > 0
-            && lister.permit.sees(&it.key)
-            && visit.client.may_use(Operation::ListGroups, &it.key)
-    });
+    streams
+        .items
+        .retain(|it| it.groups_count > 0 && visit.client.may_use(Operation::ListGroups, &it.key));
 
     let reads = Vec::from_iter(streams.items.iter().map(|it| {
         let from = if it.key == start.key { start.group.clone() } else { Bytes::new() };

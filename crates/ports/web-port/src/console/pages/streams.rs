@@ -37,8 +37,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let prefix = visit.params.get("prefix");
     let prefix_bytes = names::bytes(prefix.unwrap_or_default());
     let from = names::bytes(visit.params.get("from").unwrap_or_default());
-    let mut page = backend.streams(prefix_bytes, from, PAGE_STREAMS).await?;
-    page.items.retain(|it| backend.permit.sees(&it.key));
+    let page = backend.streams(prefix_bytes, from, PAGE_STREAMS).await?;
 
     let list = if !page.items.is_empty() {
         list(visit, &page.items).await
