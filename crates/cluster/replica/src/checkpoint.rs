@@ -49,6 +49,9 @@ const PURGE_EVERY: Duration = Duration::from_secs(1);
 /// limit a slow follower could fill the leader's disk until it refuses appends.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// The most sweeping steps that may wait behind checkpoints. They free about 256 MB.
+const SWEEPS_DEFERRED_MAX: usize = 1024;
+
 /// A follower that is at most this many log entries behind has caught up: some are always in
 /// transit.
 const CAUGHT_UP_ENTRIES: u64 = 64;
@@ -355,7 +358,10 @@ impl Checkpointer {
             return self.note_progress(step);
         }
         self.drop_released();
-        if self.sweeps_due > 0 && !self.sweeping.is_empty() {
+        if self.sweeping.is_empty() {
+            self.sweeps_due = 0;
+        }
+        if self.sweeps_due > self.sweeps_deferred_max() {
             self.sweeps_due -= 1;
             return self.sweep();
         }
@@ -367,7 +373,7 @@ impl Checkpointer {
             let replica = self.shards[at].replica.clone();
             self.archiving.iter_mut().for_each(|it| it.earn_steps(replica.dirty().bytes));
             self.in_progress = OpenCheckpoint::begin(replica).map(|open| open.of_shard(at));
-            self.sweeps_due = self.in_progress.as_ref().map_or(0, OpenCheckpoint::sweeps);
+            self.sweeps_due += self.in_progress.as_ref().map_or(0, OpenCheckpoint::sweeps);
             return Ok(Step::Worked);
         }
         if self.clock.monotonic() >= self.purged_at + PURGE_EVERY {
@@ -381,6 +387,16 @@ impl Checkpointer {
             return Ok(Step::Worked);
         }
         self.sweep()
+    }
+
+    /// While writes wait for a checkpoint, it goes before the sweeping, which takes several times as long.
+    fn sweeps_deferred_max(&self) -> usize {
+        let is_urgent = self.shards.iter().any(|watched| watched.replica.is_pressed());
+        if is_urgent && self.handle.disk_space() == DiskSpace::Enough {
+            SWEEPS_DEFERRED_MAX
+        } else {
+            0
+        }
     }
 
     fn archive(&mut self) -> Result<bool, Broken> {
