@@ -146,6 +146,11 @@ export class Runs {
     }
   }
 
+  /** The queue is gone, and its jobs with it. */
+  cancelAll(): void {
+    for (const run of this.running) this.#loseToken(run, true);
+  }
+
   #lose(run: Run, because: LostBecause, message: string): void {
     if (because !== "cancelled") this.warn(`entry ${run.job.id}: ${message}`);
     run.isLost = true;

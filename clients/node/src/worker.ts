@@ -6,6 +6,7 @@
 
 import { hostname } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { status } from "@grpc/grpc-js";
 import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { ConsumeCall } from "./consume-call";
 import { idMessage, idOf, refuseUnknown, whole } from "./entry";
@@ -68,6 +69,8 @@ export class Worker {
   readonly #drainEnded = new AbortController();
   readonly #alarm = new Alarm(() => this.#checkTimes());
   #drainEndsAt = Infinity;
+  /** Once all handlers of a stopping worker have ended, its settlements have the client's timeout. */
+  #settlingEndsAt = Infinity;
   #isReceiving = true;
   /** Ends the wait of the loop that settles. */
   #wake = () => {};
@@ -131,6 +134,7 @@ export class Worker {
   /** Stops for an error that waiting can't mend. */
   readonly #fail = (error: unknown): void => {
     this.#failure ??= error;
+    if (error instanceof WeirError && error.code === status.NOT_FOUND) this.#runs.cancelAll();
     this.#stop();
   };
 
@@ -254,6 +258,9 @@ export class Worker {
   async #settleAll(): Promise<void> {
     const runs = this.#runs;
     while (this.#isReceiving || !runs.isEmpty || this.#batchesCount > 0) {
+      if (this.stopping.aborted && runs.running.size === 0) {
+        this.#settlingEndsAt = Math.min(this.#settlingEndsAt, performance.now() + this.nodes.timeoutMs);
+      }
       const batch = this.#batchesCount < BATCHES_MAX ? runs.nextBatch(performance.now()) : [];
       if (batch.length > 0) {
         void this.#send(batch);
@@ -301,10 +308,11 @@ export class Worker {
     const request = { ...this.names, settlements };
     const attempt: Attempt<SettleResponse__Output> = (node, ...rest) => node.groups.settle(request, ...rest);
     for (;;) {
+      const deadline = Math.min(performance.now() + this.nodes.timeoutMs, this.#settlingEndsAt);
       try {
-        return (await this.nodes.callAtOnce(attempt, true, this.names.stream)).results;
+        return (await this.nodes.callAtOnce(attempt, true, this.names.stream, deadline)).results;
       } catch (error) {
-        if (this.#stopping.signal.aborted || !(error instanceof WeirError && error.isTemporary)) throw error;
+        if (deadline >= this.#settlingEndsAt || !(error instanceof WeirError && error.isTemporary)) throw error;
         this.#options.warn(`cannot settle, trying again: ${error.message}`);
       }
     }

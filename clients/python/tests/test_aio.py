@@ -240,3 +240,16 @@ def test_the_first_half_of_busy_handlers_is_settled_while_the_second_half_runs(w
 
     asyncio.run(main())
     assert is_settled == [True]
+
+
+def test_a_job_is_not_done_if_its_handler_returns_work_that_has_not_run(weir_client: weir.Client) -> None:
+    async def handle(job: weir.Job) -> object:
+        worker.stop()
+        return (print(it) for it in job)
+
+    group = weir_client.group("jobs", "g").declare(max_deliver=1)
+    job_id = weir_client.append("jobs", {"n": 1})
+    worker = group.worker(handle)
+    worker.run()
+    letter = next(iter(weir_client.follow("{jobs}:dead", after="0")))
+    assert (letter["weir-id"], "which has not run" in letter["weir-reason"]) == (job_id, True)

@@ -20,7 +20,7 @@ pub(crate) type Jobs = Arc<[(EntryId, Lost)]>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LostBecause {
-    /// Somebody has cancelled the job. In a group without outcomes, a job that somebody has acknowledged or deleted
+    /// Somebody has cancelled the job, or has deleted its queue. In a group without outcomes, a job that somebody has acknowledged or deleted
     /// looks the same.
     Cancelled,
     /// The job has gone to another worker or waits for one, or it was given up.

@@ -21,7 +21,7 @@ from ._worker_plan import WorkerPlan
 from ._worker_state import WorkerState
 from .v1.groups_pb2 import ConsumeRequest
 
-Stops = SimpleQueue[Exception | None]
+Stops = SimpleQueue[None]
 """Requests to stop, and errors. A signal handler may put into this kind of queue, but not take a lock."""
 
 
@@ -45,12 +45,15 @@ class Consumer:
             threading.Thread(target=self._settle, name="weir-settle", daemon=True).start()
         with closing(self._handlers):
             try:
-                error = self._wait_for_stop()
+                self._wait_for_stop()
             finally:
                 self._drain()
-        if error:
-            raise error
-        self._state.check_confirmed()
+        self._state.check_end()
+
+    def _fail(self, error: Exception) -> None:
+        with self._changed:
+            self._state.note_error(error)
+        self._stops.put(None)
 
     def _finish(self, runs: list[Run], error: BaseException | None) -> bool:
         with self._changed:
@@ -62,7 +65,7 @@ class Consumer:
             if self._state.tick():
                 self._changed.notify_all()
 
-    def _wait_for_stop(self) -> Exception | None:
+    def _wait_for_stop(self) -> None:
         while True:
             with suppress(Empty):
                 return self._stops.get(timeout=self._state.tick_time)
@@ -95,7 +98,7 @@ class Consumer:
                     if self._changed.wait_for(lambda: self._state.is_stopping, pause if has_failed else 0):
                         return
         except Exception as error:  # noqa: BLE001 - `run` raises it.
-            self._stops.put(error)
+            self._fail(error)
         finally:
             with self._changed:
                 self._state.is_receiving = False
@@ -143,7 +146,7 @@ class Consumer:
                     self._state.note_results(batch, results)
                     self._changed.notify_all()
         except Exception as error:  # noqa: BLE001 - `run` raises it.
-            self._stops.put(error)
+            self._fail(error)
         with self._changed:
             self._state.is_settling = False
             self._changed.notify_all()

@@ -176,6 +176,11 @@ class Runs:
             self.end(run, Interrupted())
             run.lose("stopped")
 
+    def cancel_all(self) -> None:
+        """The queue is gone, and its jobs with it."""
+        for run in list(self.running):
+            self._lose_token(run, "cancelled")
+
     def _settle(self, run: Run, error: BaseException | None) -> None:
         self.ended.append((run, run.settlement(error)))
         if error is None:

@@ -59,10 +59,9 @@ class WorkerPlan:
                 result = self.handler(work)
             except BaseExceptionGroup as group:
                 _raise_unwrapped(group)
-        # Its work is not done, so the entry must not be acknowledged.
-        if result is not None and (inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result)):
-            raise TypeError("the handler has returned a coroutine or a generator; declare it with `async def`")
-        self._keep_results(runs, work, result)
+        if result is not None and inspect.isawaitable(result):
+            raise TypeError("the handler has returned a coroutine; declare it with `async def`")
+        self._keep_results(runs, work, _finished(result))
 
     async def handle_async(self, runs: list[Run]) -> None:
         work = self._work_of(runs)
@@ -71,7 +70,7 @@ class WorkerPlan:
                 result = await self.handler(work)
             except BaseExceptionGroup as group:
                 _raise_unwrapped(group)
-        self._keep_results(runs, work, result)
+        self._keep_results(runs, work, _finished(result))
 
     def _keep_results(self, runs: list[Run], work: Job | list[Job], returned: object) -> None:
         """The results of a batch go by the list as the handler has left it, which may be sorted."""
@@ -90,6 +89,13 @@ class WorkerPlan:
 
     def _work_of(self, runs: list[Run]) -> Job | list[Job]:
         return runs[0].job if self.max_wait is None else [run.job for run in runs]
+
+
+def _finished(returned: object) -> object:
+    """Refuses work that a handler has only prepared, so that its entry is not acknowledged."""
+    if returned is not None and (inspect.iscoroutine(returned) or inspect.isgenerator(returned) or inspect.isasyncgen(returned)):
+        raise TypeError("the handler has returned a coroutine or a generator, which has not run; await it, or make a list of it")
+    return returned
 
 
 def _drop_results(runs: list[Run], cause: str) -> None:

@@ -64,6 +64,7 @@ class WorkerState:
         """How many loops send settlements. Each has one batch under way."""
         # The settlements that are under way. They stay counted after a failure.
         self._unanswered_count = 0
+        self._error: Exception | None = None
         self.is_stopping = False
         self.is_receiving = True
         self.is_settling = True
@@ -241,6 +242,12 @@ class WorkerState:
             self._batches.stop_gathering()
             self._begin_due_batch()
 
+    def note_error(self, error: Exception) -> None:
+        """Takes an error that waiting can't mend. The caller stops the worker."""
+        self._error = self._error or error
+        if isinstance(error, Error) and error.code == grpc.StatusCode.NOT_FOUND:
+            self._runs.cancel_all()
+
     def is_drained(self) -> bool:
         return not (self.is_receiving or self._runs.running)
 
@@ -252,9 +259,12 @@ class WorkerState:
     def may_end(self) -> bool:
         return not (self.is_settling and self._unconfirmed_count())
 
-    def check_confirmed(self) -> None:
-        if count := self._unconfirmed_count():
-            raise UnknownOutcome(f"{count} settlements are not confirmed; their entries may come again")
+    def check_end(self) -> None:
+        """Raises what has gone wrong, for a worker that has ended."""
+        if self._error:
+            raise self._error
+        if self._unconfirmed_count():
+            raise UnknownOutcome("the last settlements are not confirmed; their entries may come again")
 
     def _unconfirmed_count(self) -> int:
         return self._unanswered_count + len(self._runs.ended)

@@ -72,6 +72,11 @@ impl Held {
         self.by_id.remove(&id).map(|it| it.lease)
     }
 
+    /// The queue is gone, and its jobs with it.
+    pub(super) fn cancel_all(&self) {
+        self.by_id.values().for_each(|hold| hold.lost.set(LostBecause::Cancelled));
+    }
+
     pub(super) fn tokens(&self) -> Vec<String> {
         self.by_id.values().take(limits::WATCHED_TOKENS).map(|it| it.token.clone()).collect()
     }

@@ -87,6 +87,9 @@ pub(super) async fn run(
         InOutage::WaitWhileHeld(held) => task.run_through_outages(held).await,
     };
     task.has_ended = true;
+    if let Err(Error::NotFound(_)) = &result {
+        task.held.cancel_all();
+    }
     if let Err(error) = &result {
         drop(task.deliveries.send(Err(error.clone())));
     }
@@ -275,7 +278,10 @@ impl Task {
     fn explain_loss(&self, id: EntryId, lease: Lease, lost: Lost) {
         let group = self.group.clone();
         tokio::spawn(async move {
-            let because = lease.explain(group.state(id).await.ok().as_ref());
+            let because = match group.state(id).await {
+                Err(Error::NotFound(_)) => LostBecause::Cancelled,
+                state => lease.explain(state.ok().as_ref()),
+            };
             if because == LostBecause::Taken {
                 warn(format_args!(
                     "entry {id} was settled or delivered again while it was handled"

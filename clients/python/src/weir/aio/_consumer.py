@@ -31,10 +31,10 @@ class Consumer:
         self._plan = plan
         self._state = WorkerState(plan, Tasks(plan, self._finish, owner))
         self._changed = asyncio.Event()
-        self._error: Exception | None = None
 
     def stop(self, error: Exception | None = None) -> None:
-        self._error = self._error or error
+        if error:
+            self._state.note_error(error)
         self._state.stop()
         self._notify()
 
@@ -52,9 +52,7 @@ class Consumer:
             state.is_settling = False
             self.stop()
             self._state.cancel_call()
-        if self._error:
-            raise self._error
-        state.check_confirmed()
+        state.check_end()
         await asyncio.wait(tasks)
 
     def _finish(self, runs: list[Run], error: BaseException | None) -> bool:
