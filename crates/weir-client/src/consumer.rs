@@ -2,6 +2,7 @@
 
 mod held;
 mod outbox;
+mod settling;
 mod task;
 
 use std::pin::Pin;

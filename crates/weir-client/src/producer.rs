@@ -3,6 +3,7 @@
 
 mod attempt;
 mod flush;
+mod handle;
 mod queue;
 
 use std::collections::BTreeMap;
@@ -13,15 +14,15 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::FuturesUnordered;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::FORMAT_CONDITIONS;
 use crate::connect::Leader;
-use crate::spans::Tracing;
-use crate::{Append, Client, Detail, EntryId, Error};
+use crate::{Client, Error};
 use attempt::{Attempted, CallKind, attempt};
 use flush::Rounds;
+pub use handle::Producer;
 use queue::{BATCH_APPENDS, Queue, Waiting};
 
 /// The most batches under way. Each has a call of its own.
@@ -32,15 +33,6 @@ const FORMAT_FOLLOWING: u32 = 16;
 
 /// For how long after a success the next batch uses a call that stays open.
 const LINGER: Duration = Duration::from_millis(100);
-
-/// Appends entries once, and those of one stream in the order of the calls, whichever nodes fail. Concurrent
-/// appends share their messages. Clones share the order.
-#[derive(Clone, Debug)]
-pub struct Producer {
-    appends: mpsc::UnboundedSender<Waiting>,
-    rounds: Rounds,
-    tracing: Tracing,
-}
 
 impl Client {
     /// Starts a [`Producer`]. Its task ends once all clones are dropped and all appends are answered.
@@ -63,61 +55,6 @@ impl Client {
         // With a clone of the client, the task would hold the client's own producer, and so keep itself alive.
         self.0.runtime.spawn(run(Self(self.0.clone(), Arc::default()), appends));
         Producer { appends: sender, rounds: Rounds::default(), tracing: self.tracing() }
-    }
-}
-
-impl Producer {
-    /// Queues an entry at once, and returns the future of its id. Dropping the future withdraws nothing. The
-    /// queue has no limit, so bound the appends that you have not awaited, as `StreamExt::buffered` does.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Unknown`]: its stream has made no progress for the client's timeout, and the entry may have been
-    /// appended. Its metadata has the `producer` and the `request_id` with which [`Client::append_once`] repeats it.
-    /// After any other error it was not appended. An append with an id of its own is invalid.
-    pub fn append(
-        &self,
-        append: Append,
-    ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
-        self.queue(append, None)
-    }
-
-    /// As [`Producer::append`], but only if this is the stream's last id, which is 0-0 for a missing stream.
-    ///
-    /// # Errors
-    ///
-    /// Also [`Error::Refused`] with the reason `LAST_ID_DIFFERS`, which has the actual `last_id` in its metadata.
-    pub fn append_after(
-        &self,
-        last_id: EntryId,
-        append: Append,
-    ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
-        self.queue(append, Some(last_id))
-    }
-
-    /// Waits until all appends that were queued before are answered. Call it before the program ends.
-    ///
-    /// # Errors
-    ///
-    /// The first error since the last flush of an append whose future was dropped.
-    pub async fn flush(&self) -> Result<(), Error> {
-        self.rounds.flush().await
-    }
-
-    pub(crate) fn queue(
-        &self,
-        mut append: Append,
-        last_id: Option<EntryId>,
-    ) -> impl Future<Output = Result<EntryId, Error>> + Send + use<> {
-        let span = self.tracing.sending(&append.stream, [&mut append.fields]);
-        let (answer, answered) = oneshot::channel();
-        let mut waiting = Waiting::new(append, answer, self.rounds.ticket());
-        waiting.request.last_id = last_id.map(Into::into);
-        drop(self.appends.send(waiting));
-        async {
-            let ended = |_| Err(Error::Unknown(Detail::new("the producer's runtime has ended")));
-            span.end(answered.await.unwrap_or_else(ended))
-        }
     }
 }
 

@@ -20,18 +20,7 @@ async fn bill(order: Entry, deliveries: u64) -> Verdict {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
-    let nodes = std::env::var("WEIR_NODE").expect("WEIR_NODE names the nodes");
-    let mut builder = Client::builder(nodes.split(','));
-    if let Ok(user) = std::env::var("WEIR_USER") {
-        builder = builder.user(user);
-    }
-    if let Ok(password) = std::env::var("WEIR_PASSWORD") {
-        builder = builder.password(password);
-    }
-    if let Ok(path) = std::env::var("WEIR_TLS_CA") {
-        builder = builder.tls(std::fs::read(path).expect("WEIR_TLS_CA names a file"));
-    }
-    let client = builder.build()?;
+    let client = Client::from_env()?;
     let group = client.group("orders", "billing");
     let options = Declaration::default().ack_wait(Duration::from_secs(5)).deliveries_max(5);
     for warning in group.declare(options).await?.warnings {

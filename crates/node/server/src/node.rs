@@ -15,13 +15,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::{Clock, Disk, Entropy, threads_of};
-use node_config::{Config, TlsFiles};
+use node_config::Config;
 use port_common::access::Access;
 use port_common::descriptors;
 use port_common::threads::{self, BLOCKING, Threads};
 use shard_api::ClusterView;
 use shard_api::board::ProblemBoard;
-use shard_api::problem::ProblemKind;
 use tokio::runtime::Runtime;
 use transport::GrpcLink;
 use web_port::Pages;
@@ -100,7 +99,6 @@ async fn serve(
     let security = config.node.security.clone();
     let hangup = signals::hangup(security.has_files()).map_err(cannot_listen)?;
     let problems = pages.problems.clone();
-    note_optional_certificates(config, &problems);
     let access = Arc::clone(&pages.access);
     let clock = Arc::clone(&world.clock);
     tokio::spawn(rotation::follow(security, access, clock, hangup, problems.clone()));
@@ -260,18 +258,6 @@ fn warn_without_password(config: &Config, access: &Access) {
             "every user of this machine"
         };
         tracing::warn!("security.password_file is not set: {who} may read and write");
-    }
-}
-
-/// It is a problem and no error, so that such a node still starts after an upgrade.
-fn note_optional_certificates(config: &Config, problems: &ProblemBoard) {
-    let clients = &config.node.security.clients;
-    if clients.files.as_ref().is_some_and(TlsFiles::has_authorities)
-        && !clients.policy.is_required()
-    {
-        let cause = "security.client_ca is set, but a client without TLS needs no certificate";
-        let next_step = "switch all clients to TLS, and set security.require = true";
-        problems.set("client_ca", ProblemKind::Certificate, cause.to_owned(), next_step.to_owned());
     }
 }
 

@@ -10,25 +10,25 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 use weir_proto::v1;
 
-use crate::call::method;
 use crate::delivery::Settlement;
-use crate::groups::about;
-use crate::warning::warn;
-use crate::{ConsumerGroup, Detail, Error, limits};
 
 pub(crate) struct Outbox {
-    group: ConsumerGroup,
     to_task: UnboundedSender<Settlement>,
     /// `None` unless the runtime has ended the task.
     left: Mutex<Option<Vec<v1::Settlement>>>,
+    /// Sends those settlements, once no delivery can add another.
+    settle_left: Box<dyn Fn(Vec<v1::Settlement>) + Send + Sync>,
 }
 
 // No panic can leave it half changed. Programs may use a `Delivery`, which has one, in `catch_unwind`.
 impl RefUnwindSafe for Outbox {}
 
 impl Outbox {
-    pub(super) fn new(group: ConsumerGroup, to_task: UnboundedSender<Settlement>) -> Self {
-        Self { group, to_task, left: Mutex::default() }
+    pub(super) fn new(
+        to_task: UnboundedSender<Settlement>,
+        settle_left: impl Fn(Vec<v1::Settlement>) + Send + Sync + 'static,
+    ) -> Self {
+        Self { to_task, left: Mutex::default(), settle_left: Box::new(settle_left) }
     }
 
     /// If the consumer has failed, this drops the settlement, which tells whoever waits for its result.
@@ -45,42 +45,13 @@ impl Outbox {
         let mut left = self.left.lock();
         *left = Some(close());
     }
-
-    async fn settle(&self, settlements: Vec<v1::Settlement>) -> Result<(), Error> {
-        let client = self.group.client.on_this_runtime()?;
-        let mut unsent = settlements.into_iter().peekable();
-        while unsent.peek().is_some() {
-            let settlements = super::task::next_request(&mut unsent);
-            let message = about!(self.group, SettleRequest { settlements });
-            client.idempotent(message, method!(groups, settle)).await?;
-        }
-        Ok(())
-    }
-
-    /// Blocks, and needs a thread that is outside any runtime.
-    fn settle_on_new_runtime(&self, settlements: Vec<v1::Settlement>) -> Result<(), Error> {
-        let unknown = |why: &dyn fmt::Display| Error::Unknown(Detail::new(why.to_string()));
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|why| unknown(&why))?;
-        let settled = runtime.block_on(async {
-            tokio::time::timeout(limits::LAST_SETTLING_TIME, self.settle(settlements)).await
-        });
-        runtime.shutdown_background();
-        settled.map_err(|why| unknown(&why))?
-    }
 }
 
 impl Drop for Outbox {
     fn drop(&mut self) {
-        let Some(left) = self.left.get_mut().take().filter(|it| !it.is_empty()) else { return };
-        let settle = || {
-            if let Err(error) = self.settle_on_new_runtime(left) {
-                warn(format_args!(
-                    "the last settlements have failed, so their entries may come again: {error}"
-                ));
-            }
-        };
-        std::thread::scope(|scope| drop(std::thread::Builder::new().spawn_scoped(scope, settle)));
+        if let Some(left) = self.left.get_mut().take().filter(|it| !it.is_empty()) {
+            (self.settle_left)(left);
+        }
     }
 }
 

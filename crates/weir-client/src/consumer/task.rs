@@ -4,7 +4,7 @@
 //! old call delivers nothing that is not received, and all tokens stay valid.
 
 use std::collections::VecDeque;
-use std::iter::{Peekable, from_fn};
+use std::iter::from_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use tonic::{Response, Status, Streaming};
 use weir_proto::v1;
 
 use super::held::{Held, Lease};
+use super::settling::{next_request, settle_without_runtime};
 use super::{ConsumerOptions, InOutage, Outbox};
 use crate::call::{Retries, Route};
 use crate::connect::ChosenNode;
@@ -70,8 +71,11 @@ pub(super) async fn run(
     deliveries: UnboundedSender<Result<Delivery, Error>>,
 ) -> Result<(), Error> {
     let (to_task, settlements) = unbounded_channel();
+    let own_group = group.clone();
     let mut task = Task {
-        outbox: Arc::new(Outbox::new(group.clone(), to_task)),
+        outbox: Arc::new(Outbox::new(to_task, move |left| {
+            settle_without_runtime(&own_group, left)
+        })),
         group,
         options,
         deliveries,
@@ -393,19 +397,6 @@ impl Call {
             drop(self.requests.send(v1::ConsumeRequest { stop: true, ..Default::default() }));
         }
     }
-}
-
-/// Takes as many settlements as one request may have.
-pub(super) fn next_request(
-    unsent: &mut Peekable<impl Iterator<Item = v1::Settlement>>,
-) -> Vec<v1::Settlement> {
-    let mut results_bytes = 0;
-    let next = || {
-        let next = unsent.next_if(|_| results_bytes < limits::REQUEST_RESULTS_BYTES)?;
-        results_bytes += next.result().len();
-        Some(next)
-    };
-    from_fn(next).take(limits::REQUEST_ITEMS).collect()
 }
 
 /// The error for a call that the node has ended while its request stream was still open.

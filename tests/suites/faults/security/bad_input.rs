@@ -75,6 +75,7 @@ fn wrong_arguments_get_an_error_and_the_connection_stays_open() {
         ("XRANGE s - + COUNT many\r\n", "-ERR value is not an integer or out of range\r\n"),
         ("XGROUP NOSUCH s g\r\n", "-ERR unknown subcommand 'NOSUCH'"),
         ("SELECT 1\r\n", "-ERR"),
+        ("SELECT 0\r\n", "+OK"),
     ];
     for (request, expected) in cases {
         stream.write_all(request.as_bytes()).unwrap();

@@ -34,6 +34,7 @@ pub(super) async fn follow(
     mut hangup: Option<Signal>,
     problems: ProblemBoard,
 ) {
+    note_optional_certificates(&security, &problems);
     if !security.has_files() {
         loop {
             hung_up(&mut hangup).await;
@@ -71,6 +72,18 @@ pub(super) async fn follow(
         for certificate in &mut certificates {
             certificate.read(is_requested, clock.wall_ms()).await;
         }
+    }
+}
+
+/// It is a problem and no error, so that such a node still starts after an upgrade.
+fn note_optional_certificates(security: &Security, problems: &ProblemBoard) {
+    let clients = &security.clients;
+    if clients.files.as_ref().is_some_and(TlsFiles::has_authorities)
+        && !clients.policy.is_required()
+    {
+        let cause = "security.client_ca is set, but a client without TLS needs no certificate";
+        let next_step = "switch all clients to TLS, and set security.require = true";
+        problems.set("client_ca", ProblemKind::Certificate, cause.to_owned(), next_step.to_owned());
     }
 }
 

@@ -16,6 +16,7 @@ use streams::reply::{Entry, Reply};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::call::GroupCall;
+use crate::failure::if_found;
 use crate::limits::{TOKEN_CHECK_INTERVAL, WATCHED_TOKENS_MAX};
 
 pub struct TokenWatch {
@@ -72,7 +73,7 @@ impl TokenWatch {
     }
 }
 
-/// Those of the tokens that are revoked. A read that fails finds none; the next check tries again.
+/// Those of the tokens that are revoked. A read that gets no answer finds none; the next check tries again.
 async fn check(call: GroupCall, tokens: Vec<Token>) -> Vec<Token> {
     let GroupCall { backend, key, group, .. } = call;
     let query = |tokens: &[Token]| Query::Tokens {
@@ -81,12 +82,18 @@ async fn check(call: GroupCall, tokens: Vec<Token>) -> Vec<Token> {
         tokens: tokens.to_vec(),
     };
     let own = backend.shards.read_here(backend.shard_of(Some(&key)), query(&tokens)).await;
-    let doubtful = invalid(tokens, own.ok());
+    let doubtful = match own {
+        Ok(Reply::Refused(_)) => tokens,
+        own => invalid(tokens, own.ok()),
+    };
     if doubtful.is_empty() {
         return doubtful;
     }
-    let confirmed = backend.read(query(&doubtful)).await;
-    invalid(doubtful, confirmed.ok())
+    match if_found(backend.read(query(&doubtful)).await) {
+        // The group or its stream was deleted.
+        Ok(None) => doubtful,
+        confirmed => invalid(doubtful, confirmed.ok().flatten()),
+    }
 }
 
 fn invalid(tokens: Vec<Token>, reply: Option<Reply<Entry>>) -> Vec<Token> {

@@ -55,6 +55,8 @@ impl Driver {
 
     pub(super) fn call(&mut self, line: &str) -> anyhow::Result<()> {
         self.transcript.push(format!("> {line}"));
+        // A handler of the play before may have returned after its client was closed.
+        self.unexpected.retain(|it| !it.starts_with("returned"));
         Ok(writeln!(self.child.stdin.as_ref().unwrap(), "{line}")?)
     }
 
