@@ -23,7 +23,7 @@ pub struct Limits {
     pub bulk_bytes_max: usize,
     /// The largest request, including the protocol's own bytes.
     pub request_bytes_max: usize,
-    /// A request that exceeds `bulk_bytes_max` or `request_bytes_max` is read to its end and
+    /// A request that exceeds one of the limits above is read to its end and
     /// refused if it is no larger than this. A larger one ends the connection.
     pub refused_bytes_max: usize,
     /// Whether the client has yet to authenticate; the errors mention it.
@@ -169,12 +169,11 @@ impl RequestParser {
         let line = ended(&input[line])?;
         let count = signed(&line[1..]).ok_or(ProtocolError::ArrayLength)?;
         let count = usize::try_from(count).unwrap_or(0);
-        if count > limits.args_max {
-            return Err(if limits.unauthenticated && count <= limits::ARGS_MAX {
-                ProtocolError::UnauthenticatedArrayLength
-            } else {
-                ProtocolError::ArrayLength
-            });
+        if count > limits::ARGS_MAX {
+            return Err(ProtocolError::ArrayLength);
+        }
+        if limits.unauthenticated && count > limits.args_max {
+            return Err(ProtocolError::UnauthenticatedArrayLength);
         }
         if count == 0 {
             self.consume(input);
@@ -241,7 +240,7 @@ impl RequestParser {
                 ProtocolError::BulkLength
             });
         }
-        if self.at + bytes + 2 > limits.request_bytes_max {
+        if self.at + bytes + 2 > limits.request_bytes_max || self.args.len() >= limits.args_max {
             return Err(ProtocolError::RequestTooBig);
         }
         Ok(())

@@ -155,3 +155,6 @@ pub(crate) const SENTINEL_ELECTION_MAX: Duration = Duration::from_secs(5);
 /// How often a node looks for lost nodes, to announce them to Sentinel's clients. Several heartbeats,
 /// so that a node that is cut off misses all its peers by the next check.
 pub(crate) const SENTINEL_CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// The memory that one argument takes on its way to the log, beside its bytes. It bounds the arguments of a request on a small node.
+pub(crate) const ARG_MEMORY_BYTES: u64 = 128;

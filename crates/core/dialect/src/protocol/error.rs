@@ -302,9 +302,9 @@ pub enum SyntaxError {
     EntryTooBig { bytes_max: usize },
     #[error(
         "ERR the request is too large: an argument has at most {arg_bytes_max} bytes, all together \
-         {request_bytes_max} (both grow with limits.entry_bytes_max)"
+         {request_bytes_max} (both grow with limits.entry_bytes_max), and there are at most {args_max}"
     )]
-    RequestTooBig { arg_bytes_max: usize, request_bytes_max: usize },
+    RequestTooBig { arg_bytes_max: usize, request_bytes_max: usize, args_max: usize },
     #[error("ERR entries_added must be positive")]
     EntriesAddedNegative,
     #[error("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")]

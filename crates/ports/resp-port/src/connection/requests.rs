@@ -282,6 +282,7 @@ impl<S: Socket> Connection<S> {
             _ => SyntaxError::RequestTooBig {
                 arg_bytes_max: limits.bulk_bytes_max,
                 request_bytes_max: limits.request_bytes_max,
+                args_max: limits.args_max,
             },
         };
         self.session.transaction.abort();

@@ -307,10 +307,12 @@ impl PortState {
             return resp::Limits::unauthenticated();
         }
         let entry = self.options.entry_bytes_max;
-        resp::Limits::authenticated(
+        let usual = resp::Limits::authenticated(
             entry.saturating_add(limits::BULK_BYTES_ROOM),
             entry.saturating_add(limits::REQUEST_BYTES_ROOM),
-        )
+        );
+        let fitting_count = size(self.options.memory_bytes / limits::ARG_MEMORY_BYTES);
+        resp::Limits { args_max: usual.args_max.min(fitting_count), ..usual }
     }
 
     /// The most bytes that all requests between MULTI and EXEC may have together.

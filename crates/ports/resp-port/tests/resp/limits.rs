@@ -327,3 +327,13 @@ async fn the_limit_for_an_entry_holds_with_iflast() {
     let refused = server.client().await.call(&format!("XADD s IFLAST 0 * a {half} b {half}")).await;
     assert!(refused.starts_with("-ERR Elements are too large"), "{refused}");
 }
+
+#[tokio::test]
+async fn a_small_node_refuses_more_arguments_than_its_memory_holds() {
+    let server = TestServer::open_with(|options| options.memory_bytes = 8 << 20);
+    let mut client = server.client().await;
+    client.send(request(&format!("DEL{}", " k".repeat(65_536)))).await;
+    let refusal = client.reply_text().await;
+    assert!(refusal.ends_with("there are at most 65536"), "{refusal}");
+    assert_eq!(client.call("PING").await, "+PONG");
+}
