@@ -110,15 +110,15 @@ fn rules(args: &Add, password: &str) -> Vec<String> {
     } else {
         rules.extend(args.channel.iter().map(|pattern| format!("&{pattern}")))
     }
-    if !args.view.is_empty() {
-        let keys: String = args.view.iter().map(|pattern| format!("%R~{pattern} ")).collect();
-        rules.push(format!("({keys}{LOOKING})"));
-    }
-    if !args.read.is_empty() {
-        let keys: String = args.read.iter().map(|pattern| format!("%RW~{pattern} ")).collect();
-        rules.push(format!("({keys}{CONSUMING})"));
-    }
+    rules.extend(selector(&args.view, "%R", LOOKING));
+    rules.extend(selector(&args.read, "%RW", CONSUMING));
     rules
+}
+
+/// The ACL selector that allows `commands` on the keys that match `patterns`; `None` without a pattern.
+fn selector(patterns: &[String], permission: &str, commands: &str) -> Option<String> {
+    let keys: String = patterns.iter().map(|pattern| format!("{permission}~{pattern} ")).collect();
+    (!keys.is_empty()).then(|| format!("({keys}{commands})"))
 }
 
 async fn remove(args: &Remove) -> Result<(), CommandError> {
