@@ -47,7 +47,7 @@ export async function workInBatches<J extends Job>(
   await worker.run();
 }
 
-/** Returns the result of each job. The handler's results go by its array as it has left that, which may be sorted. */
+/** Returns the result of each job. The handler may sort its array, so its results are matched to the array's final order. */
 async function callForAll<J extends Job>(handler: BatchHandler<J>, jobs: J[]): Promise<unknown[]> {
   const given = [...jobs];
   const returned = await callHandler((it) => allOf(handler(it)), given);
@@ -95,7 +95,7 @@ class Batches<J extends Job> {
   ) {}
 
   add(job: J, run: Run): Promise<unknown> {
-    // Its time begins with its batch.
+    // The job's timeout counts only from the start of its batch.
     run.ticksCount = undefined;
     return new Promise((resolve, reject) => {
       (job.deliveries > 1 ? this.#redelivered : this.#new).push({ job, run, arrivedAt: performance.now(), resolve, reject });

@@ -235,6 +235,6 @@ function mayHaveTimedOut({ wasLate, extendedAt, ackWaitMs }: Delivery, now: numb
 
 /** Judges an invalid token by the state of its job, which is undefined if it could not be read. */
 function isCancelled(delivery: Delivery, state: JobState__Output | undefined, now: number): boolean {
-  // A job that ends leaves no trace in a group without outcomes. But within its time, no other worker can have finished it.
+  // Without outcomes, any job that has ended is unknown. Within `ackWaitMs` no other worker can have finished it, so it was cancelled.
   return state === "JOB_STATE_CANCELLED" || (state === "JOB_STATE_UNKNOWN" && !mayHaveTimedOut(delivery, now));
 }

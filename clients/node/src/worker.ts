@@ -298,7 +298,7 @@ export class Worker {
     this.#wake();
   }
 
-  /** They tell a cancelled job from one that has gone to another worker. Those that can't be read are left out. */
+  /** Reads the jobs' states, which tell a cancelled job from one that another worker has. Returns none if the read fails. */
   async #statesOf(refused: Batch): Promise<States> {
     const jobs = await readJobs(this.nodes, this.names, refused.map(({ run }) => idMessage(run.job.id))).catch(() => []);
     return new Map(jobs.map((job) => [idOf(job.id), job.state]));

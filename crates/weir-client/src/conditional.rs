@@ -60,7 +60,7 @@ impl Client {
     pub async fn append(&self, append: Append) -> Result<EntryId, Error> {
         if append.id == IdChoice::Auto {
             match self.own_producer().append(append.clone()).await {
-                // Until its upgrade is finished, such a cluster has no request ids.
+                // The cluster's format has no request ids, so the entry is sent once without one.
                 Err(Error::Refused(detail)) if detail.reason == "FORMAT_TOO_OLD" => {}
                 appended => return appended,
             }

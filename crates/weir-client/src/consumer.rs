@@ -66,7 +66,7 @@ pub struct Consumer {
 /// What a consumer does if no node answers for the client's timeout.
 pub(crate) enum InOutage {
     Fail,
-    /// It goes on trying until the client's timeout after the sender of this receiver is dropped.
+    /// It keeps trying while the worker holds this channel's sender. Once that is dropped, it tries for one more timeout.
     WaitWhileHeld(oneshot::Receiver<()>),
 }
 

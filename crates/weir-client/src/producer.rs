@@ -58,7 +58,8 @@ impl Client {
     }
 }
 
-/// Returns the first appends for which the cluster is known to have request ids. Earlier ones fail.
+/// Waits for the first appends, and checks that the cluster's format has request ids. If the check fails, those
+/// appends get its error, and the next ones repeat it.
 async fn first_appends(
     client: &Client,
     appends: &mut mpsc::UnboundedReceiver<Waiting>,

@@ -111,7 +111,7 @@ def _schema_generator() -> Any:  # noqa: ANN401
 
     class Generator(GenerateJsonSchema):
         def field_is_required(self, field: Any, total: bool) -> bool:  # noqa: ANN401
-            """A model may call a member with a default required, because it always writes it. But it reads an entry that lacks it."""
+            """A member with a default is optional when an entry is read, even if the model's schema for writing requires it."""
             return bool(field["schema"]["type"] != "default" and field.get("required", total))
 
     return Generator

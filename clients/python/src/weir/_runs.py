@@ -59,7 +59,7 @@ class Delivery:
 
     def is_cancelled(self, state: int | None, now: float) -> bool:
         """Judges an invalid token by the state of its job, which is None if it could not be read."""
-        # A job that ends leaves no trace in a group without outcomes. But within its time, no other worker can have finished it.
+        # Without outcomes, any job that has ended is unknown. Within `ack_wait` no other worker can have finished it, so it was cancelled.
         return state == groups_pb2.JOB_STATE_CANCELLED or (state == groups_pb2.JOB_STATE_UNKNOWN and not self.may_have_timed_out(now))
 
     def repeats(self, earlier_count: int) -> bool:

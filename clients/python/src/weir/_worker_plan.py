@@ -73,7 +73,7 @@ class WorkerPlan:
         self._keep_results(runs, work, _finished(result))
 
     def _keep_results(self, runs: list[Run], work: Job | list[Job], returned: object) -> None:
-        """The results of a batch go by the list as the handler has left it, which may be sorted."""
+        """The handler of a batch may sort its list, so its results are matched to the list's final order."""
         rules = runs[0].delivery.rules
         if returned is None or not (rules and rules.result_bytes_max):
             return

@@ -43,7 +43,7 @@ class Results(NamedTuple):
 
     of_settlements: Sequence[int]
     states: dict[str, int]
-    """Those of the jobs whose tokens were refused, by id, as far as they could be read."""
+    """The states of the jobs whose tokens were refused, by id, as far as they could be read."""
 
 
 class WorkerState:
@@ -217,7 +217,7 @@ class WorkerState:
         return Results(results, (yield from self._states_of_refused(batch, results)))
 
     def _states_of_refused(self, batch: Batch, results: Sequence[int]) -> Calls[dict[str, int]]:
-        """They tell a cancelled job from one that has gone to another worker."""
+        """Reads the states of the jobs whose tokens were refused. They tell a cancelled job from one that another worker has."""
         refused = [run for (run, _), result in zip(batch, results, strict=False) if result == groups_pb2.NOT_YOURS and not run.is_lost]
         if refused:
             with suppress(Error):

@@ -389,7 +389,8 @@ impl Checkpointer {
         self.sweep()
     }
 
-    /// While writes wait for a checkpoint, it goes before the sweeping, which takes several times as long.
+    /// How many sweeping steps may be put off now. Under back-pressure the next checkpoint goes first, because writes
+    /// wait for it, and sweeping takes several times as long.
     fn sweeps_deferred_max(&self) -> usize {
         let is_urgent = self.shards.iter().any(|watched| watched.replica.is_pressed());
         if is_urgent && self.handle.disk_space() == DiskSpace::Enough {

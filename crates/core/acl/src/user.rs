@@ -138,7 +138,7 @@ impl User {
         (self.needs_no_password || password.map(hash).is_some_and(matches)) && self.is_on
     }
 
-    /// This user, unless it needs no password. Then it gets the passwords of `other`.
+    /// If this user has `nopass`, replaces that with the passwords of `other`. Any other user is returned unchanged.
     #[must_use]
     pub fn or_passwords_of(self, other: &Self) -> Self {
         if !self.needs_no_password {
@@ -148,12 +148,12 @@ impl User {
         Self { needs_no_password, follows_file, hashes: other.hashes.clone(), ..self }
     }
 
-    /// The hashes with which a client can log in. The empty one stands for no password.
+    /// The hashes of the user's passwords. A user with `nopass` has one empty hash.
     pub fn login_hashes(&self) -> impl Iterator<Item = &[u8]> {
         self.hashes.iter().map(Vec::as_slice).chain(self.needs_no_password.then_some(&[][..]))
     }
 
-    /// The one among [`User::login_hashes`] by which a client with this password is admitted.
+    /// The hash among [`User::login_hashes`] that admits a client with this password.
     pub fn login_hash_of(&self, password: &[u8]) -> Vec<u8> {
         if self.needs_no_password { Vec::new() } else { hash(password) }
     }

@@ -90,9 +90,9 @@ pub(super) fn not_ready_reason(status: &NodeStatus) -> String {
     }
 }
 
-/// Who reads the metrics; `None` if that needs no login. The error is the response to a client that may not. Reading them needs the permission
-/// for INFO. The check uses this node's last known copy of the users, because metrics matter most when the node
-/// is cut off.
+/// Authenticates a request for the metrics, which needs the permission for INFO. Returns the caller, or `None` if no
+/// login is needed. The error is the response to send instead of the metrics. The check uses this node's last known
+/// copy of the users, because metrics matter most when the node is cut off.
 fn reader(
     pages: &Pages,
     from: SocketAddr,

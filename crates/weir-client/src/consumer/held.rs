@@ -42,7 +42,8 @@ impl Lease {
     pub(super) fn explain(&self, state: Option<&JobState>) -> LostBecause {
         match state {
             Some(JobState::Cancelled { .. }) => LostBecause::Cancelled,
-            // A job that ends leaves no trace in a group without outcomes. But no other worker can have finished it.
+            // Without outcomes, any job that has ended is unknown. During the lease no other worker can have finished
+            // it, so it was cancelled.
             Some(JobState::Unknown) if !self.may_have_ended() => LostBecause::Cancelled,
             _ => LostBecause::Taken,
         }

@@ -32,7 +32,7 @@ pub(super) fn settle_without_runtime(group: &ConsumerGroup, settlements: Vec<v1:
             ));
         }
     };
-    // No runtime can start on a thread that is inside another.
+    // This thread may still be inside the old runtime, where tokio refuses to block on a new one.
     std::thread::scope(|scope| drop(std::thread::Builder::new().spawn_scoped(scope, settle)));
 }
 

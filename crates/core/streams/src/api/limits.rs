@@ -217,7 +217,7 @@ pub const POLICY_STEPS_MAX: usize = 32;
 /// The longest ACKWAIT, step of BACKOFF or DELAY: 30 days.
 pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 
-/// The delays of retries by token in a group without BACKOFF. The first one doubles with each delivery, up to the last.
+/// The shortest and the longest delay of a `RETRY` settlement in a group without BACKOFF. It doubles with each delivery.
 pub const DEFAULT_BACKOFF_MS: std::ops::RangeInclusive<u64> = 1000..=300_000;
 
 /// The longest name of the field of ORDERBY, FAIRBY or PRIORITYBY. Every description of the group's policy has it.

@@ -179,7 +179,7 @@ pub enum Behaviour {
     LookAheadRestrictions,
     /// Long results and reasons are parts of a kind that may be archived.
     ArchivedTexts,
-    /// In a group without BACKOFF, a retry by token that names no delay gets a default one.
+    /// In a group without BACKOFF, a `RETRY` settlement without a delay gets a default one.
     DefaultBackoff,
 }
 

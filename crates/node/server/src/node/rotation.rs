@@ -75,7 +75,8 @@ pub(super) async fn follow(
     }
 }
 
-/// It is a problem and no error, so that such a node still starts after an upgrade.
+/// Reports `client_ca` without `require` in the node's status. Refusing that configuration would stop a running
+/// installation at its upgrade.
 fn note_optional_certificates(security: &Security, problems: &ProblemBoard) {
     let clients = &security.clients;
     if clients.files.as_ref().is_some_and(TlsFiles::has_authorities)

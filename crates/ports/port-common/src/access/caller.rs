@@ -44,7 +44,7 @@ impl From<Rejection> for CallFailure {
 pub struct Caller {
     pub access: Arc<Access>,
     pub(super) login: Login,
-    /// What it has logged in with; empty if it has sent none.
+    /// The password with which the caller has logged in; empty if it has sent none. Issuing a token needs it.
     pub(super) password: Password,
     /// What the caller may do as the holder of a token. `login` is then its issuer.
     pub token: Option<AccessToken>,
@@ -176,7 +176,8 @@ impl Caller {
         self.login.user.allows(object)
     }
 
-    /// Whether the metrics of a stream are shown to the user. One without any key or channel is there to monitor them all.
+    /// Whether the metrics of a stream are shown to the user. A user whose rules name no key and no channel is a
+    /// monitoring user, and sees all.
     pub fn sees_metrics_of(&self, key: &[u8]) -> bool {
         self.sees(Object::Key(key, Permission::ANY)) || !self.login.user.has_patterns()
     }

@@ -16,7 +16,7 @@ use crate::rights::Operation;
 
 const ALGORITHM: Algorithm = Algorithm::HS256;
 
-/// How often an idle response checks its token. A changed password file wakes nobody.
+/// How often an idle response checks its token. A change of the password file sends no notification.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Tells a token from a password that is some other JWT.
@@ -70,9 +70,10 @@ pub fn is_token(text: &str) -> bool {
     jsonwebtoken::decode_header(text).is_ok_and(|header| header.typ.as_deref() == Some(TYPE))
 }
 
-/// A token's holder can read its claims. Without the key, it could guess passwords by the stored hash.
+/// The HMAC of a password's hash. A token's holder can read its claims, so the plain hash would let it guess the
+/// password offline.
 fn keyed_hash(login_hash: &[u8], key: &[u8]) -> String {
-    // No signed part of a token begins like this, so the result can't serve as a signature.
+    // The key also signs tokens. No token begins with this prefix, so the result is never a valid signature.
     let message = [b"password ", login_hash].concat();
     let signed = EncodingKey::from_secret(key)
         .and_then(|key| jsonwebtoken::crypto::sign(&message, &key, ALGORITHM));

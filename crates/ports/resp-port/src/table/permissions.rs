@@ -38,7 +38,7 @@ pub(crate) fn check(user: &User, spec: &Spec, args: Args<'_>) -> Result<(), Deni
         "subscribe" => objects.extend(subscriptions(ChannelKind::Channel, arguments)),
         "ssubscribe" => objects.extend(subscriptions(ChannelKind::Sharded, arguments)),
         "psubscribe" => objects.extend(subscriptions(ChannelKind::Pattern, arguments)),
-        // Its reply may be any key, and nil would say that there is none.
+        // RANDOMKEY may pick any key. Replying nil for a hidden one would claim that the database is empty.
         "randomkey" => objects.push(Object::AllKeys(Permission::ANY)),
         "xgroup|redrive" => objects.push(rights::of_redrive(None)),
         "xdefaults|set" | "xdefaults|del" => objects.push(rights::of_defaults()),

@@ -30,7 +30,7 @@ impl Policy {
         self.with_jitter(self.backoff_ms(deliveries), id, deliveries)
     }
 
-    /// The delay of a retry by token that names none. Without a delay, a job that always fails would come back at once.
+    /// The delay for a `RETRY` settlement that has no delay of its own. Without one, a job that always fails would come back at once.
     pub(crate) fn retry_delay_ms(&self, rules: Rules, id: EntryId, deliveries: u64) -> u64 {
         if !self.backoff_ms.is_empty() || !rules.has(Behaviour::DefaultBackoff) {
             return self.delay_ms(id, deliveries);
