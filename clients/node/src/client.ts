@@ -4,6 +4,7 @@ import { randomName } from "./append-queue";
 import { Appender } from "./appender";
 import { Entry, type Fields, fieldMessages, idMessage, idOf, refuseUnknown, whole } from "./entry";
 import { loginOfEnvironment, passwordOfEnvironment } from "./environment";
+import { type Erased, type EraseOptions, erase } from "./erasure";
 import { Conflict, UnknownOutcome, WeirError } from "./errors";
 import type { AppendMultiResponse__Output } from "./generated/weir/v1/AppendMultiResponse";
 import type { DeleteStreamResponse__Output } from "./generated/weir/v1/DeleteStreamResponse";
@@ -176,6 +177,14 @@ export class Client {
   /** Sets a time to live: the stream is deleted after this time, whatever is appended meanwhile. The stream must exist. */
   expire(stream: string, ttlMs: number): Promise<void> {
     return expireStream(this.#nodes, stream, ttlMs);
+  }
+
+  /**
+   * Removes entries for good, with their results and reasons in every group, and the dead letters and scheduled entries that match.
+   * Unfinished jobs end as cancelled. After an error, call it again. The bytes stay on the nodes' disks until `weir vacuum`.
+   */
+  erase(stream: string, options: EraseOptions): Promise<Erased> {
+    return erase(this.#nodes, stream, options);
   }
 
   /** Deletes a stream with its groups. Returns whether it existed. */

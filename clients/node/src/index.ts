@@ -3,6 +3,7 @@
 export type { BatchHandler, BatchOptions } from "./batches";
 export { type AppendOptions, Client, type ClientOptions, type StreamAppend, type When } from "./client";
 export { Entry, type Fields } from "./entry";
+export type { Erased, EraseOptions } from "./erasure";
 export { Conflict, InvalidPayload, JobFailed, LettersKept, NoOutcome, PositionLost, ResultDropped, Trimmed } from "./errors";
 export { Unavailable, UnknownOutcome, WaitTimeout, WeirError } from "./errors";
 export type { DeclareOptions, Depth, Group, GroupOptions, PolicyOptions } from "./group";

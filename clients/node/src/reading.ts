@@ -101,9 +101,14 @@ export async function* follow(nodes: Nodes, stream: string, all: FollowOptions):
 
 /** The fields that the requests of `Range` and `Tail` share. */
 function requestOf(options: ReadOptions): { after: EntryId__Output | null; filter: string; having: string; messageBytesMax: number } {
-  const { after, since, where = "", having = "", throwIfTrimmed: _throwIfTrimmed, signal: _signal, ...rest } = options;
+  const { after, since, where, having, throwIfTrimmed: _throwIfTrimmed, signal: _signal, ...rest } = options;
   refuseUnknown(rest);
-  return { after: startOf(after, since), filter: text("where", where), having: fieldText("having", having), messageBytesMax: MESSAGE_BYTES_MAX };
+  return { ...selectionOf({ after, since, where, having }), messageBytesMax: MESSAGE_BYTES_MAX };
+}
+
+/** The fields by which a request selects entries. */
+export function selectionOf({ after, since, where = "", having = "" }: ReadOptions): { after: EntryId__Output | null; filter: string; having: string } {
+  return { after: startOf(after, since), filter: text("where", where), having: fieldText("having", having) };
 }
 
 export function fieldText(option: string, field: FieldFilter, storedAs: StoredAs = bytesOf): string {

@@ -2,6 +2,7 @@
 
 import type { AppendOptions, Client, StreamAppend, When } from "./client";
 import type { Entry } from "./entry";
+import type { Erased, EraseOptions } from "./erasure";
 import { InvalidPayload } from "./errors";
 import { Group, INTERNALS } from "./group";
 import type { Job } from "./job";
@@ -59,6 +60,10 @@ export class Stream<Input, Output = Input> {
   async *follow({ onInvalid, having, until, ...options }: FollowOptions & TypedReadOptions = {}): AsyncGenerator<TypedEntry<Output>> {
     const fields = { having: this.#fieldText("having", having), until: this.#fieldText("until", until) };
     yield* this.#typedAll(this.client.follow(this.name, { ...options, ...fields }), onInvalid);
+  }
+
+  async erase({ having, ...options }: EraseOptions): Promise<Erased> {
+    return this.client.erase(this.name, { ...options, having: having === undefined ? having : this.#fieldText("having", having) });
   }
 
   group(name: string): Group<TypedJob<Output>> {

@@ -22,6 +22,7 @@ mod diagnosis;
 mod entry;
 mod entry_page;
 mod environment;
+mod erase;
 mod error;
 mod gate;
 mod groups;
@@ -77,6 +78,7 @@ pub use diagnosis::{
 pub use entry::{Append, Description, Entry, Group, IdChoice, Trim};
 pub use entry_page::EntryPage;
 pub use environment::{DEV_NODES, addresses_in};
+pub use erase::{Erased, Erasure, NodeVacuum, VacuumProgress, VacuumStage};
 pub use error::{Detail, Error};
 pub use groups::{ConsumerGroup, GroupStatus, PendingEntry, Redriven};
 pub use id::{EntryId, EntryIdError};

@@ -19,6 +19,7 @@ pub(crate) mod shards;
 pub(crate) mod stream;
 pub(crate) mod token;
 pub(crate) mod user;
+pub(crate) mod vacuum;
 pub(crate) mod values;
 
 use std::path::PathBuf;
@@ -82,6 +83,7 @@ pub(crate) enum Command {
     /// Check the nodes' archives, and give up entries that every replica has lost.
     #[command(subcommand)]
     Archive(archive::Command),
+    Vacuum(vacuum::Vacuum),
     Backup(backup::Backup),
     /// List, check and prune the backups in a bucket or another repository.
     #[command(subcommand)]

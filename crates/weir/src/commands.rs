@@ -38,6 +38,7 @@ mod unfence;
 mod upgrade;
 mod user;
 mod user_by_file;
+mod vacuum;
 mod verify;
 mod version;
 
@@ -62,6 +63,7 @@ pub(crate) fn run(command: Command) -> Result<(), CommandError> {
         Command::Node(command) => node::run(&command),
         Command::Shards(command) => shards::run(&command),
         Command::Archive(command) => archive::run(&command),
+        Command::Vacuum(args) => crate::runtime::block_on(vacuum::run(&args)),
         Command::Upgrade(args) => match args.command {
             UpgradeCommand::Finish(args) => upgrade::finish(&args),
         },

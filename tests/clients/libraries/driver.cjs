@@ -104,6 +104,12 @@ class Play {
     return `waited ${state.name} ${state.result}`;
   }
 
+  /** @param {Options} options */
+  async erase({ having, dry }) {
+    const it = await this.client.erase(this.stream, { having: having?.replace(":", "="), dryRun: Boolean(dry) });
+    return `erased ${it.entries} ${it.deadLetters} ${it.scheduled} ${it.results} ${it.unmatchedResults}`;
+  }
+
   /** @type {(verb: string, words: string[], options: Options) => Promise<void>} */
   async perform(verb, [number, ...order], options) {
     if (verb === "handler") this.waiting.get(Number(number))(order);

@@ -162,6 +162,11 @@ class Play:
         state = await call(self.group.wait, id, timeout=int(timeout) / 1000)
         return f"waited {state.name} {state.result}"
 
+    async def erase(self, having: str = "", dry: str = "") -> str:
+        selection = {"having": dict([having.split(":")])} if having else {}
+        it = await call(self.client.erase, self.stream, dry_run=bool(dry), **selection)
+        return f"erased {it.entries} {it.dead_letters} {it.scheduled} {it.results} {it.unmatched_results}"
+
     async def perform(self, verb: str, words: list[str], options: dict[str, str]) -> None:
         match verb:
             case "handler":

@@ -13,8 +13,8 @@ use futures::{FutureExt, TryStreamExt};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use weir_client::{
-    Append, AppendAll, AppendMulti, Client, Conditions, Entry, Error, Follow, JobResult, JobState,
-    Lost, LostBecause, Verdict, addresses_in,
+    Append, AppendAll, AppendMulti, Client, Conditions, Entry, Erased, Erasure, Error, Follow,
+    JobResult, JobState, Lost, LostBecause, Verdict, addresses_in,
 };
 
 struct Options(HashMap<String, String>);
@@ -155,6 +155,15 @@ impl Play {
         Ok("follow ended".into())
     }
 
+    async fn erase(&self, options: &Options) -> Result<String, Error> {
+        let having = options.0.get("having").map(|it| it.replace(':', "=")).unwrap_or_default();
+        let erasure =
+            Erasure::of(&self.stream).having(having).dry_run(options.0.contains_key("dry"));
+        let Erased { entries, dead_letters, scheduled, results, unmatched_results, .. } =
+            self.client.erase(erasure).await?;
+        Ok(format!("erased {entries} {dead_letters} {scheduled} {results} {unmatched_results}"))
+    }
+
     async fn wait(&self, options: &Options) -> Result<String, Error> {
         let group = self.client.group(&self.stream, "g");
         let id = options.0["id"].parse().unwrap();
@@ -172,6 +181,7 @@ impl Play {
                 ("append", self.append(&options, &verb).await)
             }
             "follow" => ("follow", self.follow(&options).await),
+            "erase" => ("erase", self.erase(&options).await),
             "wait" => ("wait", self.wait(&options).await),
             _ => panic!("{verb} is no call"),
         };

@@ -162,6 +162,7 @@ impl Worker {
         let _alone = WRITING.write().expect("a panic ends the process");
         for _ in 0..self.entropy.below(SHRINK_STEPS_MAX) {
             self.store.shrink(ShrinkTerms {
+                demand: store::Demand::default(),
                 slack_bytes: 0,
                 room_bytes: ROOM_PER_STORED * self.store.stored_bytes(),
                 is_emptying: false,

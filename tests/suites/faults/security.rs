@@ -5,6 +5,7 @@ mod bad_input;
 mod certificates;
 mod closed;
 mod encryption;
+mod erasure;
 mod fuzzing;
 mod hidden_keys;
 mod locked_out;

@@ -56,7 +56,7 @@ const NEVER: &[(&str, &[&str])] = &[
 const FENCED: &[(&str, &[&str])] = &[
     ("sled", &["store"]),
     ("object_store", &["backup-repository"]),
-    ("zstd", &["archive", "backup-repository"]),
+    ("zstd", &["archive", "backup-repository", "checker"]),
     ("ottavino", &["script"]),
     ("croner", &["calendar"]),
     ("jiff", &["calendar", "port-common"]),

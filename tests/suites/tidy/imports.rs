@@ -31,6 +31,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "lineage",
             "leadership",
             "repair",
+            "vacuum",
             "users",
             "settings",
             "defaults",

@@ -5,6 +5,7 @@ from ._append_multi import StreamAppend
 from ._async_client import AsyncClient
 from ._client import Client
 from ._entry import Entry, TypedEntry
+from ._erasure import Erased
 from ._errors import (
     Conflict,
     Error,
@@ -35,6 +36,7 @@ __all__ = [
     "Depth",
     "Entries",
     "Entry",
+    "Erased",
     "Error",
     "Group",
     "InvalidPayload",

@@ -11,6 +11,7 @@ from ._append_queue import Request
 from ._blocking_appender import BlockingAppender
 from ._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
 from ._entry import Entry, Fields, Seconds, last_entry_in
+from ._erasure import Erased, EraseOptions, erase
 from ._group import Group
 from ._nodes import Call, Method
 from ._reading import Entries
@@ -165,6 +166,14 @@ class Client:
     def expire(self, stream: str, ttl: Seconds) -> None:
         """Sets a time to live: the stream is deleted after this time, whatever is appended meanwhile. The stream must exist."""
         self._transport.run(expire(stream, ttl))
+
+    def erase(self, stream: str, **options: Unpack[EraseOptions]) -> Erased:
+        """Removes entries for good, with their results and reasons in every group, and the dead letters and scheduled entries that match.
+
+        It takes `ids`, or the options with which `read` selects entries. Unfinished jobs end as cancelled. After an error, call
+        it again. The bytes stay on the nodes' disks until `weir vacuum`.
+        """
+        return self._transport.run(erase(stream, **options))
 
     def delete(self, stream: str) -> bool:
         """Deletes a stream with its groups. Returns whether it existed."""

@@ -199,8 +199,8 @@ def read_cursor(
         end=None if before is None else id_before(id_message(before)),
         reverse=reverse,
         end_at_last=end_at_last,
-        filter=_text("where", where),
-        having=_field_text("having", having, stored_as),
+        filter=option_text("where", where),
+        having=field_text("having", having, stored_as),
         allow_empty_pages=True,
         report_position_lost=_raises(raise_if_lost, after),
         message_bytes_max=MESSAGE_BYTES_MAX,
@@ -225,9 +225,9 @@ def follow_cursor(
     request = TailRequest(
         stream=stream,
         after=start_of(after, since),
-        filter=_text("where", where),
-        having=_field_text("having", having, stored_as),
-        until=_field_text("until", until, stored_as),
+        filter=option_text("where", where),
+        having=field_text("having", having, stored_as),
+        until=field_text("until", until, stored_as),
         report_caught_up=on_caught_up is not None,
         heartbeat_ms=HEARTBEAT_MS,
         message_bytes_max=MESSAGE_BYTES_MAX,
@@ -248,16 +248,16 @@ def _raises(option: bool | None, after: str | None) -> bool:
     return resumes if option is None else option
 
 
-def _field_text(option: str, wanted: FieldFilter, stored_as: StoredAs) -> str:
+def field_text(option: str, wanted: FieldFilter, stored_as: StoredAs) -> str:
     if not isinstance(wanted, Mapping):
-        return _text(option, wanted)
+        return option_text(option, wanted)
     if len(wanted) != 1 or "=" in "".join(wanted) or None in wanted.values():
         raise ValueError(f"`{option}` takes one field, such as {{'done': True}}; its name can't have `=`, and its value can't be None")
     [(name, value)] = wanted.items()
     return f"{name}={stored_as(name, value).decode()}"
 
 
-def _text(option: str, value: str) -> str:
+def option_text(option: str, value: str) -> str:
     if not isinstance(value, str):
         raise TypeError(f"`{option}` must be text, such as 'order=4711', not {value!r}")
     return value

@@ -7,6 +7,7 @@ from typing_extensions import TypeForm
 
 from ._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
 from ._entry import TypedEntry
+from ._erasure import Erased, EraseOptions, erase
 from ._group import Group
 from ._iteration import OnInvalid
 from ._job import TypedJob
@@ -53,6 +54,10 @@ class Stream(TypedStream[_T]):
         `on_invalid` gets the error of each entry that doesn't fit the type, and the loop then goes on without that entry.
         """
         return Entries(self._client._transport, read_cursor(self.name, self._codec.field, **options), self._codec.entry, on_invalid)
+
+    def erase(self, **options: Unpack[EraseOptions]) -> Erased:
+        """Removes entries for good, with the options of `Client.erase`."""
+        return self._client._transport.run(erase(self.name, self._codec.field, **options))
 
     def last(self) -> TypedEntry[_T] | None:
         """The newest entry; None if the stream has none."""

@@ -2,9 +2,9 @@
 //! a part costs as much processor time as a block does. Users of the store see single blocks, so
 //! snapshots, backups and the state machine know nothing of bundles.
 //!
-//! A bundle is never written again. Removing one of its blocks writes a small record, and the last
+//! Only a vacuum writes a bundle again. Removing one of its blocks writes a small record, and the last
 //! removal frees the space: trimming needs no room on a full disk. This relies on two rules of the
-//! state machine: a block is written only once, and no prefix ends inside the number of a block.
+//! state machine: a block is put only once, and no prefix ends inside the number of a block.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,6 +21,7 @@ use streams::id::BlockKey;
 use streams::{block_of_part, block_part_key};
 
 mod layout;
+mod rewriting;
 
 use layout::{BLOCKS_MAX, Bundle};
 
@@ -35,7 +36,8 @@ const RECENT_MAX: usize = 32;
 pub struct Bundled {
     store: Arc<dyn Store>,
     format: InUse,
-    recent: Arc<RecentBundles>,
+    /// Replaced after each switch, which may give a bundle another value. A read takes it before it reads the store.
+    recent: Mutex<Arc<RecentBundles>>,
 }
 
 /// The bundles that were read last, by shard and key; the newest first.
@@ -74,11 +76,7 @@ trait StoredCheckpoint {
         let Some(value) = recent.get_or_read(shard, &key, || self.get(&key))? else {
             return Ok(None);
         };
-        layout::unpack(&value, position).map(Some).ok_or_else(|| Error::Damaged {
-            shard,
-            key: key.escape_ascii().to_string(),
-            detail: "the bundle lacks a block".to_owned(),
-        })
+        unpack(shard, &key, &value, position).map(Some)
     }
 
     /// Lists at most `limit` part keys after `after`. Each bundle is listed as the keys of its live blocks.
@@ -96,6 +94,15 @@ trait StoredCheckpoint {
             asked = asked.saturating_mul(2);
         }
     }
+}
+
+/// The block at a position of the bundle with this key and value.
+fn unpack(shard: ShardId, key: &[u8], value: &[u8], position: u8) -> Result<Bytes, Error> {
+    layout::unpack(value, position).ok_or_else(|| Error::Damaged {
+        shard,
+        key: key.escape_ascii().to_string(),
+        detail: "the bundle lacks a block".to_owned(),
+    })
 }
 
 /// Converts store keys to part keys: replaces each bundle's keys with the keys of its live blocks.
@@ -118,8 +125,7 @@ fn unbundle(stored: Vec<Bytes>) -> impl Iterator<Item = Bytes> {
 }
 
 impl RecentBundles {
-    /// Returns a cached bundle, or reads and caches it. A key has the same value in every checkpoint of its
-    /// shard, so no cached bundle gets out of date.
+    /// Returns a cached bundle, or reads and caches it.
     fn get_or_read(
         &self,
         shard: ShardId,
@@ -161,7 +167,7 @@ impl StoredCheckpoint for CurrentCheckpoint<'_> {
 struct PinnedCheckpoint {
     pin: Box<dyn Pin>,
     shard: ShardId,
-    recent: Arc<RecentBundles>,
+    recent: RecentBundles,
 }
 
 impl StoredCheckpoint for PinnedCheckpoint {
@@ -194,7 +200,14 @@ impl Pin for PinnedCheckpoint {
 
 impl Bundled {
     pub fn new(store: Arc<dyn Store>, format: InUse) -> Self {
-        Self { store, format, recent: Arc::default() }
+        Self { store, format, recent: Mutex::default() }
+    }
+
+    /// Runs a change of a shard's checkpoint, and forgets the bundles that were read before it.
+    fn changing(&self, change: impl FnOnce(&dyn Store) -> Result<(), Error>) -> Result<(), Error> {
+        let changed = change(&*self.store);
+        *self.recent.lock() = Arc::default();
+        changed
     }
 
     /// A view of the shard's current checkpoint, limited to the keys that begin with `key` without its last 8
@@ -253,7 +266,10 @@ fn bundle(mut parts: &[Part]) -> Vec<Part> {
             continue;
         };
         let (blocks, rest) = parts.split_at(bundle.blocks.into());
-        stored.push(Part { key: bundle.key(), value: layout::pack(blocks) });
+        stored.push(Part {
+            key: bundle.key(),
+            value: layout::pack(blocks.iter().map(|block| &block.value)),
+        });
         parts = rest;
     }
     stored
@@ -292,7 +308,8 @@ impl Store for Bundled {
     }
 
     fn get(&self, shard: ShardId, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.around(shard, key).part(key, &self.recent)
+        let recent = self.recent.lock().clone();
+        self.around(shard, key).part(key, &recent)
     }
 
     fn keys(
@@ -334,6 +351,17 @@ impl Store for Bundled {
         self.store.put(shard, number, &bundle(parts))
     }
 
+    fn rewrite(
+        &self,
+        shard: ShardId,
+        number: CheckpointNumber,
+        parts: &[Part],
+    ) -> Result<(), Error> {
+        self.raise_format(self.format.get())?;
+        let stored = self.rewritten(shard, parts)?;
+        stored.chunks(PUT_PARTS_MAX).try_for_each(|parts| self.store.put(shard, number, parts))
+    }
+
     fn raise_format(&self, format: Format) -> Result<(), Error> {
         self.store.raise_format(format)
     }
@@ -348,20 +376,20 @@ impl Store for Bundled {
         for records in records.chunks(PUT_PARTS_MAX) {
             self.store.put(shard, switch.number, records)?;
         }
-        self.store.switch(shard, switch)
+        self.changing(|store| store.switch(shard, switch))
     }
 
     fn replace(&self, shard: ShardId, number: CheckpointNumber, meta: Bytes) -> Result<(), Error> {
         self.raise_format(self.format.get())?;
-        self.store.replace(shard, number, meta)
+        self.changing(|store| store.replace(shard, number, meta))
     }
 
     fn forget(&self, shard: ShardId) -> Result<(), Error> {
-        self.store.forget(shard)
+        self.changing(|store| store.forget(shard))
     }
 
     fn pin(&self, shard: ShardId) -> Result<Option<Box<dyn Pin>>, Error> {
-        let recent = self.recent.clone();
+        let recent = RecentBundles::default();
         Ok(self.store.pin(shard)?.map(|pin| Box::new(PinnedCheckpoint { pin, shard, recent }) as _))
     }
 

@@ -21,7 +21,6 @@ use std::time::Duration;
 use archive::Archive;
 use base::{Clock, ShardId};
 use journal::Journal;
-use parking_lot::{Condvar, Mutex};
 use shard_api::DiskSpace;
 use store::Store;
 
@@ -31,10 +30,12 @@ use crate::machine::Broken;
 use crate::state::Replica;
 
 mod archiving;
+mod handle;
 mod open;
 pub mod shrinker;
 
 use archiving::Archiving;
+pub use handle::CheckpointerHandle;
 use open::{OpenCheckpoint, StepOutcome};
 use shrinker::Shrinker;
 
@@ -91,107 +92,11 @@ pub enum Step {
     Idle,
 }
 
-/// Controls the thread of a [`Checkpointer`]: wakes it, adds replicas, reports low disk space, and
-/// stops it.
-#[derive(Clone, Default)]
-pub struct CheckpointerHandle(Arc<SharedSignals>);
-
-#[derive(Default)]
-struct SharedSignals {
-    signals: Mutex<Signals>,
-    /// Notified when [`Signals::is_due`] becomes true.
-    due: Condvar,
-}
-
-/// Requests to the thread, until its next step.
-#[derive(Default)]
-struct Signals {
-    work: bool,
-    stop: bool,
-    watch: Vec<Arc<Replica>>,
-    refill: Vec<Refilled>,
-    space: DiskSpace,
-}
-
-impl Signals {
-    /// Whether the thread must run: it has work, or must stop.
-    fn is_due(&self) -> bool {
-        self.work || self.stop
-    }
-}
-
-/// A shard that has no Raft group while its store is refilled.
-type Refilled = (ShardId, Arc<dyn Store>);
-
 /// A shard to sweep: a watched one by its index, or one that is being refilled.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Sweeping {
     Watched(usize),
     Refilled(ShardId),
-}
-
-impl CheckpointerHandle {
-    /// Wakes the checkpointer's thread, because there may be work.
-    pub fn wake(&self) {
-        self.change(|signals| signals.work = true);
-    }
-
-    /// Adds a replica to those that the checkpointer saves. It replaces any earlier replica of the same
-    /// shard, which must have been closed ([`Replica::close`]) before the new one was opened.
-    pub fn watch(&self, replica: Arc<Replica>) {
-        self.change(|signals| {
-            signals.watch.push(replica);
-            signals.work = true;
-        });
-    }
-
-    /// Sweeps a shard until a Raft group runs for it: its old data is deleted while it is refilled.
-    pub fn refill(&self, store: Arc<dyn Store>, shard: ShardId) {
-        self.change(|signals| {
-            signals.watch.retain(|replica| replica.shard() != shard);
-            signals.refill.push((shard, store));
-        });
-    }
-
-    /// Sets the disk space. If it is not enough, the journal keeps nothing for followers that were away,
-    /// and keeps log entries for a snapshot transfer for ten minutes at most.
-    pub fn set_disk_space(&self, space: DiskSpace) {
-        self.0.signals.lock().space = space;
-    }
-
-    fn disk_space(&self) -> DiskSpace {
-        self.0.signals.lock().space
-    }
-
-    /// Stops the checkpointer's thread after its current step.
-    pub fn stop(&self) {
-        self.change(|signals| signals.stop = true);
-    }
-
-    fn change(&self, change: impl FnOnce(&mut Signals)) {
-        let mut signals = self.0.signals.lock();
-        change(&mut signals);
-        if signals.is_due() {
-            self.0.due.notify_all();
-        }
-    }
-
-    /// The shards added since the last call.
-    fn take_shards(&self) -> (Vec<Arc<Replica>>, Vec<Refilled>) {
-        let mut signals = self.0.signals.lock();
-        (std::mem::take(&mut signals.watch), std::mem::take(&mut signals.refill))
-    }
-
-    /// Waits until the thread is woken or `at_most` has passed. Returns `false` if the thread must
-    /// stop.
-    fn wait(&self, at_most: Duration) -> bool {
-        let mut signals = self.0.signals.lock();
-        if !signals.is_due() {
-            self.0.due.wait_for(&mut signals, at_most);
-        }
-        signals.work = false;
-        !signals.stop
-    }
 }
 
 /// Writes the shards of a node to the store.
@@ -368,6 +273,7 @@ impl Checkpointer {
         if self.archiving.as_ref().is_some_and(Archiving::is_due) && self.archive()? {
             return Ok(Step::Worked);
         }
+        let job = self.handle.take_job().map(|job| job());
         if let Some(at) = self.next_due() {
             self.shards[at].checkpointed_at = self.clock.monotonic();
             let replica = self.shards[at].replica.clone();
@@ -381,6 +287,9 @@ impl Checkpointer {
             // An interrupted snapshot transfer leaves its parts behind, whether or not the shard
             // has changes.
             (0..self.shards.len()).for_each(|at| self.sweep_later(Sweeping::Watched(at)));
+        }
+        if job.is_some() {
+            return Ok(Step::Worked);
         }
         self.is_archives_turn = !self.is_archives_turn || self.sweeping.is_empty();
         if self.is_archives_turn && self.archive()? {

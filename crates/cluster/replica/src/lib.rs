@@ -23,3 +23,4 @@ pub mod state;
 pub mod state_machine;
 mod steps;
 pub mod term_history;
+pub mod vacuum;

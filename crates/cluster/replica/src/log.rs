@@ -123,6 +123,13 @@ pub async fn sync_witness(journal: &Journal) -> io::Result<()> {
     wait.await
 }
 
+/// Waits until the journal has retired the segments with every earlier write: see [`Journal::retire_segments`].
+pub async fn retire_segments(journal: &Journal) -> io::Result<()> {
+    let (done, wait) = completion();
+    journal.retire_segments(done);
+    wait.await
+}
+
 /// Discards every log entry durably and starts the log after `position`.
 pub(crate) async fn restart_after(
     journal: &Journal,

@@ -4,15 +4,33 @@ use std::thread::Scope;
 
 use base::ShardId;
 use bytes::Bytes;
-use store::{Error, PartsPage, Store, Unwanted};
+use store::{Error, PartsPage, Pin, Store, Unwanted};
+use streams::StoredParts;
 
 use crate::machine::{Broken, Parts};
+use crate::runtime::types::DecodeError;
 
 /// Whether a part may be archived: a sealed block, a page of an index, or the long text of an outcome.
 pub fn is_archivable(key: &[u8]) -> bool {
     streams::is_block_part(key)
         || streams::page_of_part(key).is_some()
         || streams::text_of_part(key).is_some()
+}
+
+/// A pinned checkpoint, for the functions of `streams` that read stored parts.
+pub struct Pinned<'a>(pub &'a dyn Pin);
+
+impl StoredParts for Pinned<'_> {
+    type Error = Broken;
+
+    fn keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Broken> {
+        Ok(self.0.keys(after, limit)?)
+    }
+
+    fn value(&self, key: &[u8]) -> Result<Bytes, Broken> {
+        let missing = DecodeError { what: "checkpoint", detail: "a part is missing" };
+        Ok(self.0.get(key)?.ok_or(missing)?)
+    }
 }
 
 /// A checkpoint with fewer pages is not worth a thread.

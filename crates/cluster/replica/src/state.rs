@@ -37,13 +37,10 @@ use crate::steps::in_steps;
 use crate::term_history::TermHistory;
 
 mod apply_times;
+mod numbers;
 mod write_offs;
 
 pub use write_offs::{blocks_of, ranges_of};
-
-/// A received snapshot is staged under a number this far above the current one. Checkpoints
-/// continue below it meanwhile.
-const STAGING_GAP: u64 = 1 << 32;
 
 /// The components of a replica.
 pub struct Setup<M> {
@@ -486,13 +483,6 @@ impl Replica {
         self.positions.send_modify(|positions| positions.checkpoint = checkpoint);
     }
 
-    /// A number to stage a snapshot under, different from that of every other transfer.
-    pub(crate) fn staging_number(&self) -> CheckpointNumber {
-        let mut state = self.state.lock();
-        state.staging_last = state.staging_last.max(state.number_next) + STAGING_GAP;
-        CheckpointNumber(state.staging_last)
-    }
-
     /// Replaces the whole state by the parts stored under `number`. Returns false if the replica is
     /// closed: another one may have loaded the old state. No log entry may be applied meanwhile.
     pub fn replace(&self, number: CheckpointNumber, meta: Bytes) -> Result<bool, Broken> {
@@ -586,8 +576,11 @@ impl ReplicaState {
         let done = self.checkpoint.as_ref().and_then(|checkpoint| checkpoint.meta.last_log_id);
         let is_wanted =
             self.applied.is_some() && (self.is_forced || self.machine.wants_checkpoint());
-        let is_sound = !self.closed && !self.is_torn;
-        is_sound && self.in_progress.is_none() && (self.applied > done || is_wanted)
+        self.may_write() && (self.applied > done || is_wanted)
+    }
+
+    fn may_write(&self) -> bool {
+        !self.closed && !self.is_torn && self.in_progress.is_none()
     }
 
     fn snapshot_meta(&self) -> SnapshotMeta {

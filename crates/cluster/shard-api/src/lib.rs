@@ -28,6 +28,7 @@ mod subscription;
 pub mod tasks;
 mod unavailable;
 mod users;
+mod vacuum;
 
 pub use answer::{AdminError, Observer, Outcome, Pending, ProposeError};
 pub use backup::{BackupError, ShardBackup};
@@ -55,3 +56,4 @@ pub use topology::{InvalidZone, MemberChange, NodeState, SplitStage, Zone};
 pub use topology::{health, lineage};
 pub use unavailable::Unavailable;
 pub use users::{KnownUsers, LEASE};
+pub use vacuum::{NodeVacuum, VacuumId, VacuumStage};

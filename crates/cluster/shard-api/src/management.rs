@@ -21,6 +21,7 @@ use crate::shards::Shards;
 use crate::status::DiskUsage;
 use crate::unavailable::Unavailable;
 use crate::users::KnownUsers;
+use crate::vacuum::{NodeVacuum, VacuumId};
 
 /// A node with replicas, as its operators see it.
 pub trait Management: Shards + Members {
@@ -68,6 +69,13 @@ pub trait Management: Shards + Members {
     /// # Errors
     /// One line that says why not, such as the replica that has not confirmed the loss.
     fn write_off(&self, is_dry_run: bool) -> BoxFuture<'_, Result<Vec<LostEntries>, AdminError>>;
+
+    /// Takes a vacuum of the whole cluster one step further, and returns the progress of each node. Repeat the call, on any
+    /// node, until all are done.
+    ///
+    /// # Errors
+    /// The cluster's format is too old, or the members are not known for sure.
+    fn vacuum(&self, id: VacuumId) -> BoxFuture<'_, Result<Vec<NodeVacuum>, AdminError>>;
 
     /// Pins a shard with every write that was acknowledged before this call. `only` names the keys
     /// to read, or is empty for all.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use replica::checkpoint;
 use replica::machine::Broken;
 use replica::machine::data::Data;
-use replica::runtime::types::DecodeError;
+use replica::parts::Pinned;
 use replica::state::Replica;
 use replication::requests::replica_acks;
 use shard_api::{BackupError, ShardBackup};
@@ -125,21 +125,6 @@ impl ShardBackup for PinnedShard {
     ) -> Result<Option<Vec<Item>>, BackupError> {
         let read = exporter.read(&Pinned(&*self.pin));
         read.map_err(|broken| BackupError::Broken(self.replica.break_with(&broken)))
-    }
-}
-
-struct Pinned<'a>(&'a dyn store::Pin);
-
-impl StoredParts for Pinned<'_> {
-    type Error = Broken;
-
-    fn keys(&self, after: Option<&[u8]>, limit: usize) -> Result<Vec<Bytes>, Broken> {
-        Ok(self.0.keys(after, limit)?)
-    }
-
-    fn value(&self, key: &[u8]) -> Result<Bytes, Broken> {
-        let missing = DecodeError { what: "checkpoint", detail: "a part is missing" };
-        Ok(self.0.get(key)?.ok_or(missing)?)
     }
 }
 

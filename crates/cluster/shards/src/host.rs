@@ -37,6 +37,7 @@ use crate::split::fork::answer_stage;
 use crate::standby::splits::SplitGuard;
 use crate::status::figures::FiguresExchange;
 use crate::users::sync::UserSync;
+use crate::vacuum::turns::Vacuum;
 
 /// The refusal of a call for a shard without a group on this node.
 const NOT_HERE: &str = "the shard doesn't run here";
@@ -56,6 +57,7 @@ pub(super) struct PeerRequests {
     pub(super) refills: Arc<Refills>,
     pub(super) figures: Arc<FiguresExchange>,
     pub(super) write_offs: Arc<WriteOffs>,
+    pub(super) vacuum: Arc<Vacuum>,
     pub(super) lineage: Arc<LineageKeeper>,
 }
 
@@ -79,6 +81,7 @@ impl Host for PeerRequests {
             Method::Fork => self.on_main(call, |host, call| answer_stage(&host.groups, call)),
             Method::Parts => self.on_main(call, |host, call| repairer::serve(&host.groups, call)),
             Method::Position => self.on_main(call, |host, call| host.write_offs.serve(call)),
+            Method::Vacuum => self.on_main(call, |host, call| host.vacuum.serve(call)),
             Method::Subscribers => self.on_main(call, |host, call| {
                 call.responder.send(host.bus.answer(&call.content.head))
             }),

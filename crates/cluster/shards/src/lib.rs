@@ -23,6 +23,7 @@
 //! backup       reading a shard for a backup
 //! membership   forming the cluster; adding, replacing and removing nodes; moving shards
 //! split        splitting a shard
+//! vacuum       removing freed bytes from the files
 //! status       status and diagnosis
 //! monitor      measures the health of this node and its links
 //! supervisor   the regular round of checks
@@ -55,6 +56,7 @@ mod supervisor;
 mod tasks;
 mod transfer_record;
 mod users;
+mod vacuum;
 
 pub use archive::Options as ArchiveOptions;
 pub use environment::{DiskTime, Driver, Environment};

@@ -27,6 +27,7 @@ use crate::status::figures::FiguresExchange;
 use crate::status::reader::StatusReader;
 use crate::tasks::Tasks;
 use crate::users::sync::UserSync;
+use crate::vacuum::turns::Vacuum;
 
 mod build;
 mod clients;
@@ -58,6 +59,7 @@ struct NodeParts {
     diagnoser: Arc<Diagnoser>,
     figures: Arc<FiguresExchange>,
     write_offs: Arc<WriteOffs>,
+    vacuum: Arc<Vacuum>,
     lineage: Arc<LineageKeeper>,
     leader_transfers: LeaderTransfers,
     tasks: Tasks,

@@ -186,6 +186,8 @@ pub enum Feature {
     ComparedRequests,
     /// One command frees the keys that the cancelled jobs of a group still keep.
     FreedKeys,
+    /// Commands erase entries with all that groups keep of them, and blocks can have blank entries.
+    Erasure,
 }
 
 impl Feature {
@@ -273,9 +275,11 @@ impl Feature {
             | Self::TroubleFigures
             | Self::RulesV17
             | Self::Jobs => const { Format::supported(17) },
-            Self::RulesV18 | Self::NoProtect | Self::ComparedRequests | Self::FreedKeys => {
-                const { Format::supported(18) }
-            }
+            Self::RulesV18
+            | Self::NoProtect
+            | Self::ComparedRequests
+            | Self::FreedKeys
+            | Self::Erasure => const { Format::supported(18) },
         }
     }
 }

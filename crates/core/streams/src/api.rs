@@ -33,6 +33,7 @@ pub mod split;
 pub mod string;
 
 pub(crate) mod dialect;
+pub mod erasure;
 pub(crate) mod key;
 mod named_keys;
 pub(crate) mod number;

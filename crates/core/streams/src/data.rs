@@ -5,6 +5,7 @@ pub(crate) mod blocks;
 pub(crate) mod by_key;
 pub(crate) mod clamp;
 pub(crate) mod containers;
+pub(crate) mod erasure;
 pub(crate) mod footprint;
 pub(crate) mod groups;
 pub(crate) mod heap;

@@ -13,6 +13,7 @@ mod command;
 mod controls;
 mod descriptions;
 mod encoded;
+mod erasure;
 mod jobs;
 mod policy_values;
 pub(crate) mod primitives;

@@ -46,9 +46,9 @@ pub use api::session::{Admit, NotAdmitted, Origin, ReadSession, SEQUENCE_FIRST, 
 pub use api::settings::{ShardSettings, ValueLimits};
 pub use api::texts::Texts;
 pub use api::{
-    clock, collection, command, controls, decimal, defaults, delivery, error, event, glob, id,
-    jobs, limits, list, long_range, lost, memory, policy, priority, query, quotas, reply, restore,
-    restriction, schedule, scripting, split, string,
+    clock, collection, command, controls, decimal, defaults, delivery, erasure, error, event, glob,
+    id, jobs, limits, list, long_range, lost, memory, policy, priority, query, quotas, reply,
+    restore, restriction, schedule, scripting, split, string,
 };
 pub use commands::letter_metadata::DeadLetterMetadata;
 pub use data::blocks::block::{Block, Blocks, NoBlocks};
@@ -78,6 +78,9 @@ pub use shard::checkpoint::fold::PageCheck;
 pub use shard::checkpoint::increment::{IncrementExporter, StoredParts};
 pub use shard::checkpoint::load::Loader;
 pub use shard::checkpoint::outline::{Outline, ValueOutline};
+pub use shard::checkpoint::remains::{
+    Remains, blanked_blocks, has_live_entries, open_blocks_to_blank,
+};
 pub use shard::checkpoint::salvage::Salvage;
 pub use shard::checkpoint::write::{CheckpointParts, Released};
 pub use shard::counters::Counters;

@@ -4,6 +4,7 @@ mod ahead;
 pub(crate) mod answer;
 mod collection;
 mod element_scan;
+mod erasure;
 pub(crate) mod found;
 pub(crate) mod holds;
 pub(crate) mod info;

@@ -261,6 +261,15 @@ impl Cluster for ClusterService {
         answer(archive::scrub(self.node.as_deref(), request.into_inner()).await)
     }
 
+    async fn vacuum(&self, request: Request<v1::VacuumRequest>) -> Answer<v1::VacuumResponse> {
+        let progress = crate::erase::vacuum(self.node.as_deref(), request.get_ref().id).await;
+        // A vacuum takes many calls, and changes no data. Its end is what an auditor asks for.
+        if progress.as_ref().is_ok_and(|it| it.done) {
+            Permit::of(&request).audit("vacuum", audit::OK);
+        }
+        answer(progress)
+    }
+
     async fn write_off(
         &self,
         request: Request<v1::WriteOffRequest>,

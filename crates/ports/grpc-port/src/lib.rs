@@ -16,6 +16,7 @@ mod convert;
 mod cut_off;
 mod defaults;
 mod diagnosis;
+mod erase;
 mod error;
 mod fences;
 mod framing;

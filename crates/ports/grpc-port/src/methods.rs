@@ -83,6 +83,7 @@ pub(super) const METHODS: &[Method] = &[
     reads(Streams, "CountEntries", Permission(Operation::Describe)),
     writes(Streams, "TrimStream", Permission(Operation::Trim)),
     writes(Streams, "DeleteEntries", Permission(Operation::DeleteEntries)),
+    writes(Streams, "Erase", Permission(Operation::DeleteEntries)),
     writes(Streams, "DeleteStream", Permission(Operation::DeleteStream)),
     writes(Streams, "ExpireStream", Permission(Operation::ExpireStream)),
     // A token allows only what its issuer may do.
@@ -129,6 +130,7 @@ pub(super) const METHODS: &[Method] = &[
     writes(Cluster, "CancelSplit", Permission(Operation::ChangeNodes)),
     writes(Cluster, "Scrub", Permission(Operation::ChangeNodes)),
     writes(Cluster, "WriteOff", Permission(Operation::ChangeNodes)),
+    writes(Cluster, "Vacuum", Permission(Operation::ChangeNodes)),
     writes(Cluster, "LowerClock", Permission(Operation::ChangeNodes)),
     reads(Cluster, "ListKeysAhead", Permission(Operation::ChangeNodes)),
     writes(Cluster, "FinishUpgrade", Permission(Operation::FinishUpgrade)),

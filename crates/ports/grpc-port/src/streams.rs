@@ -262,6 +262,14 @@ impl Streams for StreamsService {
         Ok(Response::new(self.of(&request).remove_entries(request.into_inner(), deadline).await?))
     }
 
+    async fn erase(
+        &self,
+        request: Request<v1::EraseRequest>,
+    ) -> Result<Response<v1::EraseResponse>, Status> {
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(self.of(&request).erase_some(request.into_inner(), deadline).await?))
+    }
+
     async fn delete_stream(
         &self,
         request: Request<v1::DeleteStreamRequest>,

@@ -10,6 +10,7 @@ use streams::command::{
     StreamCommand,
 };
 use streams::controls::Pause;
+use streams::erasure::{Erasable, Erasure};
 use streams::policy::{Policy, Retention};
 use streams::schedule::{Naming, Schedule};
 
@@ -51,6 +52,14 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         }
         Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None }) => {
             line("entries delete", [key], &listed(ids))
+        }
+        Command::Stream(StreamCommand::Erase(Erasure { key, of, ids, .. })) => {
+            let verb = match of {
+                Erasable::Entries => "entries erase",
+                Erasable::Results => "results erase",
+                Erasable::Scheduled => "scheduled erase",
+            };
+            line(verb, [key], &listed(ids))
         }
         Command::Settlement(SettlementCommand::Redrive { key, ids, add_missing }) => {
             let option = if *add_missing { ", adding missing entries" } else { "" };

@@ -15,6 +15,7 @@ pub mod deadline;
 mod defaults;
 pub mod descriptors;
 pub mod entry_json;
+pub mod erase;
 pub mod failure;
 pub mod follower;
 pub mod group;

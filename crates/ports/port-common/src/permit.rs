@@ -14,6 +14,7 @@ use acl::{Object, Permission};
 use bytes::Bytes;
 use shard_api::MemberChange;
 use shard_api::Members;
+use streams::command::{Command, StreamCommand};
 use streams::policy::Policy;
 
 use super::audit_line;
@@ -60,7 +61,12 @@ impl Permit {
     pub fn admit(&self, step: Step<'_>) -> Result<Option<String>, CallFailure> {
         let Some((caller, operation)) = &self.0 else { return Ok(None) };
         // Programs trim and acknowledge too often for a log.
-        let is_administration = matches!(step, Step::ChangeNodes(_) | Step::ChangeDefaults(_));
+        let is_administration = matches!(
+            step,
+            Step::ChangeNodes(_)
+                | Step::ChangeDefaults(_)
+                | Step::Write(Command::Stream(StreamCommand::Erase(_)))
+        );
         let is_audited = caller.is_person() || is_administration;
         let line = if is_audited { audit_line::of(*operation, step) } else { None };
         let checked = if caller.may_do_everything() {

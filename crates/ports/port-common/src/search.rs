@@ -89,6 +89,29 @@ impl Filter {
     }
 }
 
+/// The conditions of a [`Selection`] that each entry must meet.
+#[derive(Clone, Debug)]
+pub struct Conditions {
+    filter: Option<Filter>,
+    having: Option<FieldFilter>,
+}
+
+impl Conditions {
+    pub(crate) fn of(selection: Selection<'_>) -> Self {
+        let filter = Filter::new(selection.containing.as_bytes());
+        Self { filter, having: FieldFilter::new(selection.having.as_bytes()) }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.filter.is_none() && self.having.is_none()
+    }
+
+    pub(crate) fn are_met_by(&self, fields: &Texts) -> bool {
+        self.filter.as_ref().is_none_or(|it| it.matches(fields))
+            && self.having.as_ref().is_none_or(|it| it.matches(fields))
+    }
+}
+
 /// The entries that a search has looked at.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Examined {
@@ -113,8 +136,7 @@ impl Examined {
 #[derive(Clone, Debug)]
 pub struct Search {
     pub cursor: Cursor,
-    filter: Option<Filter>,
-    having: Option<FieldFilter>,
+    conditions: Conditions,
     until: Option<FieldFilter>,
     matches_left: u64,
     /// The sum of all steps.
@@ -124,16 +146,11 @@ pub struct Search {
 impl Search {
     /// Finds up to `limit` entries.
     pub fn new(cursor: Cursor, selection: Selection<'_>, limit: Option<u64>) -> Self {
-        let filter = Filter::new(selection.containing.as_bytes());
-        let having = FieldFilter::new(selection.having.as_bytes());
+        let conditions = Conditions::of(selection);
         let until = FieldFilter::new(selection.until.as_bytes());
         let matches_left = limit.unwrap_or(u64::MAX);
-        let cursor = if filter.is_none() && having.is_none() {
-            cursor.at_most(matches_left)
-        } else {
-            cursor
-        };
-        Self { cursor, filter, having, until, matches_left, examined: Examined::default() }
+        let cursor = if conditions.is_empty() { cursor.at_most(matches_left) } else { cursor };
+        Self { cursor, conditions, until, matches_left, examined: Examined::default() }
     }
 
     /// Ends the search if these are the fields of its last entry.
@@ -144,7 +161,7 @@ impl Search {
     }
 
     pub fn has_filter(&self) -> bool {
-        self.filter.is_some() || self.having.is_some()
+        !self.conditions.is_empty()
     }
 
     pub fn is_at_limit(&self) -> bool {
@@ -170,11 +187,7 @@ impl Search {
 
     fn accept(&mut self, entry: &Entry) -> bool {
         self.examined.add(entry);
-        let matches = |fields| {
-            self.filter.as_ref().is_none_or(|it| it.matches(fields))
-                && self.having.as_ref().is_none_or(|it| it.matches(fields))
-        };
-        let is_match = entry.fields.as_ref().is_some_and(matches);
+        let is_match = entry.fields.as_ref().is_some_and(|it| self.conditions.are_met_by(it));
         self.matches_left -= u64::from(is_match);
         self.end_if_last(entry.fields.as_ref());
         is_match

@@ -138,6 +138,8 @@ impl PendingAnswer {
             | Query::Reasons { .. }
             | Query::Jobs { .. }
             | Query::Tokens { .. }
+            | Query::Erasure(_)
+            | Query::OrphanedResults { .. }
             | Query::KeysAhead { .. }
             | Query::Scheduled { .. }
             | Query::Stream { .. }

@@ -8,6 +8,7 @@
 //! | `stage` | decides where a checkpoint's parts go |
 //! | `switch` | lists new files and removes old extents, in the wrapped store's switch |
 //! | `moving`, `compacting`, `repair` | fill files in the background, which the next switch lists |
+//! | `retiring` | has the files with garbage compacted at once, for a vacuum |
 //! | `scrub` | reads all files slowly |
 //! | `upkeep` | takes turns among these, and deletes files |
 //! | `verify` | reads all files of a stopped node at once |
@@ -17,6 +18,7 @@ mod moving;
 mod open;
 mod read;
 mod repair;
+mod retiring;
 mod scrub;
 mod stage;
 mod state;
@@ -34,6 +36,7 @@ use store::{
 };
 
 pub use open::Setup;
+pub use retiring::RetiredFiles;
 pub use scrub::Checked;
 pub use state::Archive;
 pub use upkeep::Status;
@@ -78,6 +81,15 @@ impl Store for Archive {
 
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error> {
         self.stage_parts(shard, number, parts)
+    }
+
+    fn rewrite(
+        &self,
+        shard: ShardId,
+        number: CheckpointNumber,
+        parts: &[Part],
+    ) -> Result<(), Error> {
+        self.stage_rewritten(shard, number, parts)
     }
 
     fn share(

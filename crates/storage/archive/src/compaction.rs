@@ -31,10 +31,9 @@ pub(crate) fn is_older(time_ms: u64, age: Duration, now_ms: u64) -> bool {
 pub(crate) fn is_due(usage: &Usage, options: &Options, is_disk_short: bool, now_ms: u64) -> bool {
     let Some(removed_ms) = usage.removed_ms else { return false };
     let is_below = |percent| usage.live_bytes * 100 <= usage.facts.parts_bytes * percent;
-    let has_garbage = usage.live_bytes < usage.facts.parts_bytes;
     (is_disk_short && is_below(SPARSE_PERCENT_IF_SHORT))
         || (is_below(SPARSE_PERCENT) && is_older(removed_ms, options.compact_every, now_ms))
-        || (has_garbage && is_older(removed_ms, options.garbage_age, now_ms))
+        || (usage.has_garbage() && is_older(removed_ms, options.garbage_age, now_ms))
 }
 
 /// Chooses which short extents to merge, and returns their positions in `sizes`. The extents follow

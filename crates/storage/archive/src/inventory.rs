@@ -63,6 +63,12 @@ pub(crate) struct Usage {
     pub(crate) removed_ms: Option<u64>,
 }
 
+impl Usage {
+    pub(crate) fn has_garbage(&self) -> bool {
+        self.live_bytes < self.facts.parts_bytes
+    }
+}
+
 /// A guard that keeps one file from being deleted while the guard lives.
 pub(crate) struct Claim {
     inventory: Inventory,
@@ -107,6 +113,11 @@ impl Inventory {
 
     pub(crate) fn listing(&self, shard: ShardId, file: FileId) -> Option<Listing> {
         self.0.lock().files.get(&file)?.listing(shard)
+    }
+
+    /// `None` unless a checkpoint lists the file.
+    pub(crate) fn usage(&self, file: FileId) -> Option<Usage> {
+        self.0.lock().files.get(&file).filter(|it| !it.listings.is_empty()).map(FileNeeds::usage)
     }
 
     pub(crate) fn has_files(&self, shard: ShardId) -> bool {

@@ -27,7 +27,9 @@ mod recent;
 mod series;
 mod writer;
 
-pub use archive::{Archive, Checked, DamagedFile, FileFault, Setup, Status, Verified};
+pub use archive::{
+    Archive, Checked, DamagedFile, FileFault, RetiredFiles, Setup, Status, Verified,
+};
 pub use damage::Damage;
 pub use files::mark_suspect;
 pub use options::Options;

@@ -37,6 +37,8 @@ pub struct Committer {
     ends: LogEnds,
     last_indexes: LastIndexes,
     oldest: u64,
+    /// The segments with lower numbers are retired.
+    retired_below: u64,
     /// Whether entries were purged since the last search for unneeded segments.
     purged: bool,
     /// The position up to which the journal is synced.
@@ -75,6 +77,7 @@ impl Committer {
             ends,
             last_indexes,
             oldest,
+            retired_below: 0,
             purged: true,
             synced,
             spare: None,
@@ -85,7 +88,7 @@ impl Committer {
             make_room: None,
             failed: None,
         };
-        committer.update_spare_bytes();
+        committer.report_spares();
         committer
     }
 
@@ -171,7 +174,7 @@ impl Committer {
         loop {
             let is_stale =
                 self.witness.as_ref().is_some_and(|witness| witness.is_stale(self.synced));
-            let is_soon = is_stale || self.spares.len() > SPARES_MAX;
+            let is_soon = is_stale || self.spare_to_remove().is_some();
             match self.shared.queue.wait(if is_soon { WITNESS_INTERVAL } else { IDLE_INTERVAL }) {
                 Wake::Work | Wake::Time => {
                     self.step()?;
@@ -199,6 +202,10 @@ impl Committer {
             self.shared.written.store(number + 1, Ordering::Release);
         }
         self.active.sync()?;
+        if taken.iter().any(|batch| batch.retires_segments) {
+            self.retired_below = self.active.segment.number + 1;
+            self.with_room(Self::next_segment)?;
+        }
         self.synced = self.active.position();
         *self.shared.synced.lock().expect(NO_PANIC) = self.synced;
         if needs_witness { self.with_room(Self::write_witness) } else { Ok(()) }
@@ -296,15 +303,16 @@ impl Committer {
         Ok(())
     }
 
-    /// Starts the next segment before this one is full, if that frees many older ones.
+    /// Starts the next segment before this one is full, if that frees many older ones, or all retired ones.
     fn free_early(&mut self) -> Result<(), DiskError> {
-        if !std::mem::take(&mut self.purged) {
+        let needs_retired = self.oldest < self.retired_below;
+        if !std::mem::take(&mut self.purged) && !needs_retired {
             return Ok(());
         }
         let logs = (&self.states, &self.ends);
         let next = self.active.segment.number + 1;
         let oldest = oldest_needed(&self.last_indexes, logs, self.oldest, next);
-        if oldest >= self.oldest + FREE_EARLY_MIN {
+        if oldest >= self.oldest + FREE_EARLY_MIN || needs_retired && oldest >= self.retired_below {
             self.with_room(Self::next_segment)
         } else {
             Ok(())
@@ -313,7 +321,10 @@ impl Committer {
 
     /// A recycled file that no reader has open.
     fn usable_spare(&mut self) -> Option<Arc<Segment>> {
-        let at = self.spares.iter().position(|spare| Arc::strong_count(spare) == 1)?;
+        let is_usable = |spare: &Arc<Segment>| {
+            Arc::strong_count(spare) == 1 && spare.number >= self.retired_below
+        };
+        let at = self.spares.iter().position(is_usable)?;
         Some(self.spares.swap_remove(at))
     }
 
@@ -326,23 +337,34 @@ impl Committer {
         drop(segments);
         self.last_indexes = self.last_indexes.split_off(&self.oldest);
         self.spares.extend(freed);
-        self.update_spare_bytes();
+        self.report_spares();
     }
 
-    /// Deletes one recycled file if more than [`SPARES_MAX`] are kept.
+    /// The position of a recycled file that is retired, or of the last one if more than [`SPARES_MAX`] are kept.
+    fn spare_to_remove(&self) -> Option<usize> {
+        let retired = self.spares.iter().position(|spare| spare.number < self.retired_below);
+        retired.or_else(|| (self.spares.len() > SPARES_MAX).then(|| self.spares.len() - 1))
+    }
+
+    /// Deletes one recycled file that is not to be kept.
     fn remove_spare(&mut self) -> Result<(), DiskError> {
-        if self.spares.len() > SPARES_MAX
-            && let Some(spare) = self.spares.pop()
-        {
+        if let Some(at) = self.spare_to_remove() {
+            let spare = self.spares.remove(at);
             self.disk.remove(&spare.path).doing("removing", &spare.path)?;
-            self.update_spare_bytes();
+            if spare.number < self.retired_below {
+                self.disk.sync_dir(&self.dir).syncing(&self.dir)?;
+            }
+            self.report_spares();
         }
         Ok(())
     }
 
-    fn update_spare_bytes(&mut self) {
+    fn report_spares(&mut self) {
         let bytes = self.spares.iter().map(|spare| spare.bytes.load(Ordering::Relaxed)).sum();
-        self.shared.segments.write().expect(NO_PANIC).spare_bytes = bytes;
+        let oldest_file = self.spares.iter().map(|spare| spare.number).fold(self.oldest, u64::min);
+        let mut segments = self.shared.segments.write().expect(NO_PANIC);
+        segments.spare_bytes = bytes;
+        segments.has_retired = oldest_file < self.retired_below;
     }
 
     /// Runs the callbacks of all batches, in order.

@@ -265,6 +265,17 @@ impl Journal {
         self.wait_for(done, |submission| submission.require_witness());
     }
 
+    /// Continues in a new file, and *retires* the segments with everything submitted before. Until the process ends, such a
+    /// segment is deleted as soon as no shard needs it, and never recycled. `done` is called when the new file is in use.
+    pub fn retire_segments(&self, done: Done) {
+        self.wait_for(done, |submission| submission.retire_segments());
+    }
+
+    /// Whether a retired segment is still on disk.
+    pub fn has_retired_segments(&self) -> bool {
+        self.shared().segments.read().expect(NO_PANIC).has_retired
+    }
+
     fn wait_for(&self, done: Done, how: impl FnOnce(&mut Submission<'_>)) {
         let shared = self.shared();
         match shared.queue.begin() {

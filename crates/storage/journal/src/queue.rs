@@ -38,6 +38,8 @@ pub(crate) struct Batch {
     /// Whether the witness file, the separate record of the journal's progress, must be written before
     /// this batch's callbacks run.
     pub(crate) needs_witness: bool,
+    /// Whether all segments that exist once this batch is written are retired before its callbacks run.
+    pub(crate) retires_segments: bool,
     pub(crate) callbacks: Vec<Done>,
 }
 
@@ -71,6 +73,7 @@ impl Batch {
         self.ends.clear();
         self.changes.clear();
         self.needs_witness = false;
+        self.retires_segments = false;
     }
 }
 
@@ -277,6 +280,10 @@ impl Submission<'_> {
     /// the callbacks of this submission run.
     pub(crate) fn require_witness(&mut self) {
         self.state.open.needs_witness = true;
+    }
+
+    pub(crate) fn retire_segments(&mut self) {
+        self.state.open.retires_segments = true;
     }
 
     /// Ends the submission. `done` is called when everything submitted so far is durable. True if

@@ -60,11 +60,13 @@ pub(crate) struct Segments {
     positions: VecDeque<Position>,
     /// Bytes of recycled files kept for reuse.
     pub(crate) spare_bytes: u64,
+    /// Whether a retired segment is still on disk.
+    pub(crate) has_retired: bool,
 }
 
 impl Segments {
     pub(crate) fn new(live: BTreeMap<u64, Arc<Segment>>, positions: VecDeque<Position>) -> Self {
-        Self { live, first_batch: 0, positions, spare_bytes: 0 }
+        Self { live, first_batch: 0, positions, spare_bytes: 0, has_retired: false }
     }
 
     /// The number of the next batch.

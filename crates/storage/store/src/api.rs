@@ -172,6 +172,22 @@ pub trait Store: Send + Sync + 'static {
     /// under lower numbers.
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error>;
 
+    /// Stages new values for any number of parts of the current checkpoint, where those parts are kept now. A part that the
+    /// checkpoint lacks is left out. Nothing else may be staged under `number`, and its switch removes nothing.
+    fn rewrite(
+        &self,
+        shard: ShardId,
+        number: CheckpointNumber,
+        parts: &[Part],
+    ) -> Result<(), Error> {
+        for part in parts {
+            if self.get(shard, &part.key)?.is_some() {
+                self.put(shard, number, std::slice::from_ref(part))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Stages parts from the current checkpoint of `from` for the shard `to`, as [`Store::put`] does, but
     /// without copying them. Stages the part with the first of `keys`, and some in the range that follow it
     /// without a gap. Returns the last staged key. `None` if nothing was staged: only archived parts can be
@@ -218,8 +234,8 @@ pub trait Store: Send + Sync + 'static {
     /// Does one bounded piece of making the store's file small again, if it is mostly waste. Changes
     /// nothing that readers and pins see. Programs before [`base::Feature::Archive`] don't know the
     /// directories that a crash may leave.
-    fn shrink(&self, _: ShrinkTerms) -> Result<ShrinkStep, Error> {
-        Ok(ShrinkStep::default())
+    fn shrink(&self, terms: ShrinkTerms) -> Result<ShrinkStep, Error> {
+        Ok(ShrinkStep { met: terms.demand, ..ShrinkStep::default() })
     }
 
     /// Records durably that the store may hold data of this cluster format. A program that can't read the

@@ -27,6 +27,6 @@ pub use limits::{PART_KEY_BYTES_MAX, PARTS_PER_SWEEP, PUT_PARTS_MAX};
 #[cfg(any(test, feature = "doubles"))]
 pub use memory::{Memory, SwitchFault};
 pub use on_sled::{Options, Sled, foreign_copy, install_logger, locate};
-pub use shrinking::{Obstacle, ShrinkStep, ShrinkTerms, Shrinking};
+pub use shrinking::{Demand, Obstacle, ShrinkStep, ShrinkTerms, Shrinking};
 pub use undamaged::copy_undamaged;
 pub use verify::{Report, ShardReport, open_copy, verify};

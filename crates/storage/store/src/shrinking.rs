@@ -12,7 +12,14 @@ pub struct ShrinkTerms {
     pub is_emptying: bool,
     /// Whether a new copy may begin. One that has begun goes on in any case.
     pub may_begin: bool,
+    /// The latest demand for a copy.
+    pub demand: Demand,
 }
+
+/// Numbers the demands for a copy that begins after the demand, however little is wasted. Such a copy has no byte of a part that
+/// was removed before. The default is no demand.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Demand(pub u64);
 
 /// The result of one step of shrinking the store's file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,6 +28,8 @@ pub struct ShrinkStep {
     /// Whether the copy still lacks changes of past checkpoints. If so, the caller should run more
     /// steps before the next checkpoint.
     pub is_behind: bool,
+    /// The latest demand for which a copy has replaced the store, and the old store is deleted.
+    pub met: Demand,
 }
 
 /// The current phase of shrinking the store's file.

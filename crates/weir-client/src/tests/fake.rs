@@ -306,6 +306,13 @@ impl Streams for Service {
         Err(Status::unimplemented("ExpireStream"))
     }
 
+    async fn erase(
+        &self,
+        _: Request<v1::EraseRequest>,
+    ) -> Result<Response<v1::EraseResponse>, Status> {
+        Err(Status::unimplemented("Erase"))
+    }
+
     async fn issue_token(
         &self,
         _: Request<v1::IssueTokenRequest>,

@@ -910,6 +910,100 @@ pub struct RestoreRecord {
     #[prost(bool, tag = "4")]
     pub finished: bool,
 }
+/// The request of `Vacuum`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VacuumRequest {
+    /// A random number, the same in all calls of one vacuum. A new one ends the vacuum before it.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+/// The response of `Vacuum`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VacuumResponse {
+    /// No node's files have a byte of what was removed before the first call.
+    #[prost(bool, tag = "1")]
+    pub done: bool,
+    /// The progress of each node, ordered by id.
+    #[prost(message, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeVacuum>,
+}
+/// How far one node is with a vacuum.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeVacuum {
+    /// The node's id.
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// What the node does.
+    #[prost(enumeration = "VacuumStage", tag = "2")]
+    pub stage: i32,
+    /// The bytes that the stage has written, or for the archive and the store those that are left.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Why the node is away or has failed, or what it waits for.
+    #[prost(string, tag = "4")]
+    pub cause: ::prost::alloc::string::String,
+}
+/// The stages of a node in a vacuum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum VacuumStage {
+    /// Never sent.
+    Unspecified = 0,
+    /// The node does not answer, and no other node begins meanwhile. After a restart it begins anew.
+    Away = 1,
+    /// The node has given up this vacuum, for example because it lacks the room.
+    Failed = 2,
+    /// The node checks its room.
+    Preparing = 3,
+    /// The node waits for its turn. It gets another one if it receives data from a peer afterwards.
+    Waiting = 4,
+    /// The node overwrites the deleted entries in its blocks.
+    Blocks = 5,
+    /// The node rewrites the files of its archive that have removed blocks.
+    Archive = 6,
+    /// The node replaces its store by a copy.
+    Store = 7,
+    /// The node deletes the old segments of its journal.
+    Journal = 8,
+    /// The node's files have no removed data.
+    Done = 9,
+}
+impl VacuumStage {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VACUUM_STAGE_UNSPECIFIED",
+            Self::Away => "VACUUM_STAGE_AWAY",
+            Self::Failed => "VACUUM_STAGE_FAILED",
+            Self::Preparing => "VACUUM_STAGE_PREPARING",
+            Self::Waiting => "VACUUM_STAGE_WAITING",
+            Self::Blocks => "VACUUM_STAGE_BLOCKS",
+            Self::Archive => "VACUUM_STAGE_ARCHIVE",
+            Self::Store => "VACUUM_STAGE_STORE",
+            Self::Journal => "VACUUM_STAGE_JOURNAL",
+            Self::Done => "VACUUM_STAGE_DONE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VACUUM_STAGE_UNSPECIFIED" => Some(Self::Unspecified),
+            "VACUUM_STAGE_AWAY" => Some(Self::Away),
+            "VACUUM_STAGE_FAILED" => Some(Self::Failed),
+            "VACUUM_STAGE_PREPARING" => Some(Self::Preparing),
+            "VACUUM_STAGE_WAITING" => Some(Self::Waiting),
+            "VACUUM_STAGE_BLOCKS" => Some(Self::Blocks),
+            "VACUUM_STAGE_ARCHIVE" => Some(Self::Archive),
+            "VACUUM_STAGE_STORE" => Some(Self::Store),
+            "VACUUM_STAGE_JOURNAL" => Some(Self::Journal),
+            "VACUUM_STAGE_DONE" => Some(Self::Done),
+            _ => None,
+        }
+    }
+}
 /// Generated client implementations.
 pub mod cluster_client {
     #![allow(
@@ -1400,6 +1494,27 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "WriteOff"));
             self.inner.unary(req, path, codec).await
         }
+        /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
+        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
+        /// format 18.
+        pub async fn vacuum(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VacuumRequest>,
+        ) -> std::result::Result<tonic::Response<super::VacuumResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Vacuum");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Vacuum"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
         /// of deliveries, retries and the like to the present. May be repeated safely.
         pub async fn lower_clock(
@@ -1843,6 +1958,13 @@ pub mod cluster_server {
             tonic::Response<super::WriteOffResponse>,
             tonic::Status,
         >;
+        /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
+        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
+        /// format 18.
+        async fn vacuum(
+            &self,
+            request: tonic::Request<super::VacuumRequest>,
+        ) -> std::result::Result<tonic::Response<super::VacuumResponse>, tonic::Status>;
         /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
         /// of deliveries, retries and the like to the present. May be repeated safely.
         async fn lower_clock(
@@ -2760,6 +2882,49 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WriteOffSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/Vacuum" => {
+                    #[allow(non_camel_case_types)]
+                    struct VacuumSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::VacuumRequest>
+                    for VacuumSvc<T> {
+                        type Response = super::VacuumResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VacuumRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::vacuum(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VacuumSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -6838,6 +7003,62 @@ pub struct DeleteEntriesResponse {
     #[prost(uint64, tag = "1")]
     pub removed: u64,
 }
+/// The request of `Erase`. It needs either `ids`, or at least one of `after`, `end`, `filter` and `having`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseRequest {
+    /// The key of the stream, as text or as bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The ids of the entries to erase; at most 10,000.
+    #[prost(message, repeated, tag = "3")]
+    pub ids: ::prost::alloc::vec::Vec<EntryId>,
+    /// Only the entries with greater ids.
+    #[prost(message, optional, tag = "4")]
+    pub after: ::core::option::Option<EntryId>,
+    /// Only the entries up to this id, inclusive, and no scheduled ones.
+    #[prost(message, optional, tag = "5")]
+    pub end: ::core::option::Option<EntryId>,
+    /// Only the entries that have this text, as in `RangeRequest`.
+    #[prost(string, tag = "6")]
+    pub filter: ::prost::alloc::string::String,
+    /// Only the entries that have the field `NAME`, or exactly `NAME=VALUE`.
+    #[prost(string, tag = "7")]
+    pub having: ::prost::alloc::string::String,
+    /// Also removes all results whose entries are gone, whoever they belong to.
+    #[prost(bool, tag = "8")]
+    pub remove_unmatched_results: bool,
+    /// Counts, but changes nothing.
+    #[prost(bool, tag = "9")]
+    pub dry_run: bool,
+    /// The `next_page_token` of the previous response; empty at first.
+    #[prost(bytes = "bytes", tag = "10")]
+    pub page_token: ::prost::bytes::Bytes,
+}
+/// What one call of `Erase` has removed, or a dry run has found.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseResponse {
+    /// Entries of the stream.
+    #[prost(uint64, tag = "1")]
+    pub entries: u64,
+    /// Dead letters that came from the stream.
+    #[prost(uint64, tag = "2")]
+    pub dead_letters: u64,
+    /// Scheduled entries.
+    #[prost(uint64, tag = "3")]
+    pub scheduled: u64,
+    /// Results and reasons, in all groups.
+    #[prost(uint64, tag = "4")]
+    pub results: u64,
+    /// Results that stay, because their entries are gone and so can't be matched.
+    #[prost(uint64, tag = "5")]
+    pub unmatched_results: u64,
+    /// Where the next call goes on; empty at the end.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub next_page_token: ::prost::bytes::Bytes,
+}
 /// The request of `DeleteStream`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteStreamRequest {
@@ -7519,6 +7740,27 @@ pub mod streams_client {
                 .insert(GrpcMethod::new("weir.v1.Streams", "DeleteEntries"));
             self.inner.unary(req, path, codec).await
         }
+        /// Removes entries, their results and reasons in every group, and the stream's dead letters and scheduled
+        /// entries that match. Unfinished jobs end as cancelled. Each call does a part: repeat it with
+        /// `next_page_token` until that is empty, and add up the counts. May be repeated safely. It needs format 18.
+        pub async fn erase(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Streams/Erase");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Streams", "Erase"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Removes a stream with all its entries and groups.
         pub async fn delete_stream(
             &mut self,
@@ -7850,6 +8092,13 @@ pub mod streams_server {
             tonic::Response<super::DeleteEntriesResponse>,
             tonic::Status,
         >;
+        /// Removes entries, their results and reasons in every group, and the stream's dead letters and scheduled
+        /// entries that match. Unfinished jobs end as cancelled. Each call does a part: repeat it with
+        /// `next_page_token` until that is empty, and add up the counts. May be repeated safely. It needs format 18.
+        async fn erase(
+            &self,
+            request: tonic::Request<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status>;
         /// Removes a stream with all its entries and groups.
         async fn delete_stream(
             &self,
@@ -8645,6 +8894,49 @@ pub mod streams_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteEntriesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Streams/Erase" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseSvc<T: Streams>(pub Arc<T>);
+                    impl<T: Streams> tonic::server::UnaryService<super::EraseRequest>
+                    for EraseSvc<T> {
+                        type Response = super::EraseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Streams>::erase(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -8,7 +8,7 @@ const TASKS: [(&str, &[&str]); 7] = [
     ("Try Weir", &["demo", "dev", "bench"]),
     ("Work with streams", &["append", "read", "stream", "group", "import"]),
     ("Set up a cluster", &["config", "certs", "server", "user", "token"]),
-    ("Watch and change a cluster", &["status", "health", "node", "shards", "upgrade"]),
+    ("Watch and change a cluster", &["status", "health", "node", "shards", "upgrade", "vacuum"]),
     ("Back up", &["backup", "backups", "restore"]),
     ("Recover", &["verify", "archive", "repair", "promote", "unfence"]),
     ("About this program", &["completions", "version", "help"]),

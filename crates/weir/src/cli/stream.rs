@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
 use super::connection::Common;
 use super::defaults;
-use super::values::{duration, position, size};
+use super::values::{duration, last_position, position, size};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Ls(List),
     Set(Set),
     Trim(Trim),
+    Erase(Erase),
     Rm(Remove),
     Scheduled(Scheduled),
     Unschedule(Unschedule),
@@ -90,6 +92,53 @@ pub(crate) struct Trim {
     /// Do not ask. Without a terminal, this is needed only to remove unfinished jobs.
     #[arg(long, short)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Erase entries for good, with their results, dead letters and scheduled entries.
+///
+/// It takes ids, or the selection of `weir read`. It counts what matches, and asks. Unfinished jobs end as cancelled.
+/// After a failure, run it again. The bytes stay on the nodes' disks until `weir vacuum`.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("selection").required(true).multiple(true))]
+pub(crate) struct Erase {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+
+    /// The ids of the entries.
+    #[arg(value_name = "ID", group = "selection", conflicts_with_all = ["having", "filter", "from", "to"])]
+    pub(crate) ids: Vec<EntryId>,
+
+    /// Only the entries with exactly the field NAME=VALUE, or with any field NAME.
+    #[arg(long, value_name = "FIELD", group = "selection", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) having: Option<String>,
+
+    /// Only the entries that contain this text anywhere, ignoring ASCII case, or that have the field NAME=VALUE.
+    #[arg(long = "where", value_name = "TEXT", group = "selection", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) filter: Option<String>,
+
+    /// Only the entries from here on: an id, an age such as 2h, or a time as for `weir read --from`.
+    #[arg(long, value_name = "ID", group = "selection", value_parser = |text: &str| position(text, 0))]
+    pub(crate) from: Option<EntryId>,
+
+    /// Only the entries up to here, inclusive, and no scheduled ones.
+    #[arg(long, value_name = "ID", group = "selection", value_parser = last_position)]
+    pub(crate) to: Option<EntryId>,
+
+    /// Also remove all results whose entries are gone, whoever they belong to.
+    #[arg(long)]
+    pub(crate) remove_unmatched_results: bool,
+
+    /// Only count.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+
+    /// Do not ask.
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+
     #[command(flatten)]
     pub(crate) common: Common,
 }

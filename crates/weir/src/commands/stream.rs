@@ -1,6 +1,7 @@
-//! `weir stream`: lists streams, sets their retention, trims and deletes them.
+//! `weir stream`: lists streams, sets their retention, trims, erases from and deletes them.
 
 pub(super) mod defaults;
+mod erase;
 mod retention;
 mod scheduled;
 mod trim;
@@ -32,6 +33,7 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         }),
         Command::Set(args) => crate::runtime::block_on(retention::set(args)),
         Command::Trim(args) => trim::run(args),
+        Command::Erase(args) => erase::run(args),
         Command::Scheduled(args) => {
             with_client(&args.common.cluster, async |client| scheduled::list(client, args).await)
         }

@@ -28,6 +28,7 @@ pub mod ordered;
 pub mod pipelines;
 pub mod queue;
 pub mod quotas;
+pub mod remains;
 mod removals;
 pub mod repeats;
 pub mod replies;

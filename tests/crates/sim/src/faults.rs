@@ -3,12 +3,14 @@
 
 pub(crate) mod archive;
 mod damage;
+mod files;
 mod kind;
 mod members;
 mod network;
 mod replace;
 mod split;
 mod standbys;
+pub(crate) mod vacuum;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -367,6 +369,7 @@ impl Faults {
             Kind::Promote => self.copy_survivor(cluster, one),
             Kind::Switch => Self::switch(cluster, one),
             Kind::Split => split::request(cluster, one),
+            Kind::Vacuum => vacuum::request(cluster, one),
             Kind::LoseBlocks => self.lose_blocks(cluster),
             Kind::Flip | Kind::OldFile | Kind::Wipe | Kind::Replace => {
                 self.damage(cluster, kind, one);

@@ -12,6 +12,10 @@ use crate::faults::Kind;
 /// One of this many seeds has a standby. Each promotion runs a cluster of its own, which takes time.
 const STANDBY_EVERY: u64 = 9;
 
+/// The last two of this many seeds have vacuums. Those purge the logs, so that other seeds must cover a follower that catches
+/// up from far behind.
+const VACUUMS_EVERY: u64 = 7;
+
 /// Options of one simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Options {
@@ -106,11 +110,14 @@ impl Options {
         let mut kinds: Vec<Kind> = Kind::ALL
             .iter()
             .copied()
-            .filter(|it| !Kind::WITH_STANDBY.contains(it) && entropy.below(3) > 0)
+            .filter(|it| {
+                !Kind::WITH_STANDBY.contains(it) && *it != Kind::Vacuum && entropy.below(3) > 0
+            })
             .collect();
         if seed.is_multiple_of(STANDBY_EVERY) {
             kinds.extend(Kind::WITH_STANDBY);
         }
+        kinds.extend((seed % VACUUMS_EVERY >= VACUUMS_EVERY - 2).then_some(Kind::Vacuum));
         if kinds.is_empty() {
             kinds = Kind::ALL.to_vec();
         }

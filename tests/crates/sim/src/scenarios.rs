@@ -43,6 +43,7 @@ mod standbys;
 mod standing_reads;
 mod transfers;
 mod users;
+mod vacuums;
 mod waits;
 mod withheld_replies;
 mod zones;

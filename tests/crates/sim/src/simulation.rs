@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::clients::{Client, Shared, Workload};
 use crate::cluster::{Cluster, is_gone};
-use crate::faults::{Faults, archive};
+use crate::faults::{Faults, Kind, archive};
 use crate::invariants::Invariants;
 use crate::liveness;
 use crate::machine::Process;
@@ -139,6 +139,9 @@ impl Simulation {
             self.ops.extend(done.expect("a client panics"));
         }
         self.check_replicas().await;
+        if self.cluster.options.kinds.contains(&Kind::Vacuum) {
+            self.cluster.check_vacuum().await;
+        }
         self.check_history().await
     }
 

@@ -10,6 +10,7 @@ from .._append_multi import StreamAppend, append_multi
 from .._append_queue import Request
 from .._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
 from .._entry import Entry, Fields, Seconds, last_entry_in
+from .._erasure import Erased, EraseOptions, erase
 from .._nodes import Call, Method
 from .._requests import AppendOptions, append_all_request, append_request
 from .._schedule import When, schedule, unschedule
@@ -145,6 +146,14 @@ class Client:
     async def expire(self, stream: str, ttl: Seconds) -> None:
         """Sets a time to live: the stream is deleted after this time, whatever is appended meanwhile. The stream must exist."""
         await self._transport.run(expire(stream, ttl))
+
+    async def erase(self, stream: str, **options: Unpack[EraseOptions]) -> Erased:
+        """Removes entries for good, with their results and reasons in every group, and the dead letters and scheduled entries that match.
+
+        It takes `ids`, or the options with which `read` selects entries. Unfinished jobs end as cancelled. After an error, call
+        it again. The bytes stay on the nodes' disks until `weir vacuum`.
+        """
+        return await self._transport.run(erase(stream, **options))
 
     async def delete(self, stream: str) -> bool:
         """Deletes a stream with its groups. Returns whether it existed."""

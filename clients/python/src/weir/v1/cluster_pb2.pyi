@@ -1,11 +1,35 @@
 from weir.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from collections.abc import Iterable as _Iterable, Mapping as _Mapping
 from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class VacuumStage(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    VACUUM_STAGE_UNSPECIFIED: _ClassVar[VacuumStage]
+    VACUUM_STAGE_AWAY: _ClassVar[VacuumStage]
+    VACUUM_STAGE_FAILED: _ClassVar[VacuumStage]
+    VACUUM_STAGE_PREPARING: _ClassVar[VacuumStage]
+    VACUUM_STAGE_WAITING: _ClassVar[VacuumStage]
+    VACUUM_STAGE_BLOCKS: _ClassVar[VacuumStage]
+    VACUUM_STAGE_ARCHIVE: _ClassVar[VacuumStage]
+    VACUUM_STAGE_STORE: _ClassVar[VacuumStage]
+    VACUUM_STAGE_JOURNAL: _ClassVar[VacuumStage]
+    VACUUM_STAGE_DONE: _ClassVar[VacuumStage]
+VACUUM_STAGE_UNSPECIFIED: VacuumStage
+VACUUM_STAGE_AWAY: VacuumStage
+VACUUM_STAGE_FAILED: VacuumStage
+VACUUM_STAGE_PREPARING: VacuumStage
+VACUUM_STAGE_WAITING: VacuumStage
+VACUUM_STAGE_BLOCKS: VacuumStage
+VACUUM_STAGE_ARCHIVE: VacuumStage
+VACUUM_STAGE_STORE: VacuumStage
+VACUUM_STAGE_JOURNAL: VacuumStage
+VACUUM_STAGE_DONE: VacuumStage
 
 class StatusRequest(_message.Message):
     __slots__ = ()
@@ -675,3 +699,29 @@ class RestoreRecord(_message.Message):
     adds_users: bool
     finished: bool
     def __init__(self, backup_id: _Optional[int] = ..., cluster: _Optional[int] = ..., adds_users: bool = ..., finished: bool = ...) -> None: ...
+
+class VacuumRequest(_message.Message):
+    __slots__ = ("id",)
+    ID_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    def __init__(self, id: _Optional[int] = ...) -> None: ...
+
+class VacuumResponse(_message.Message):
+    __slots__ = ("done", "nodes")
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    done: bool
+    nodes: _containers.RepeatedCompositeFieldContainer[NodeVacuum]
+    def __init__(self, done: bool = ..., nodes: _Optional[_Iterable[_Union[NodeVacuum, _Mapping]]] = ...) -> None: ...
+
+class NodeVacuum(_message.Message):
+    __slots__ = ("node", "stage", "bytes", "cause")
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    STAGE_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    node: int
+    stage: VacuumStage
+    bytes: int
+    cause: str
+    def __init__(self, node: _Optional[int] = ..., stage: _Optional[_Union[VacuumStage, str]] = ..., bytes: _Optional[int] = ..., cause: _Optional[str] = ...) -> None: ...

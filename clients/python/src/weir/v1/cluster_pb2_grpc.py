@@ -120,6 +120,11 @@ class ClusterStub(object):
                 request_serializer=weir_dot_v1_dot_cluster__pb2.WriteOffRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_cluster__pb2.WriteOffResponse.FromString,
                 _registered_method=True)
+        self.Vacuum = channel.unary_unary(
+                '/weir.v1.Cluster/Vacuum',
+                request_serializer=weir_dot_v1_dot_cluster__pb2.VacuumRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_cluster__pb2.VacuumResponse.FromString,
+                _registered_method=True)
         self.LowerClock = channel.unary_unary(
                 '/weir.v1.Cluster/LowerClock',
                 request_serializer=weir_dot_v1_dot_cluster__pb2.LowerClockRequest.SerializeToString,
@@ -326,6 +331,15 @@ class ClusterServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Vacuum(self, request, context):
+        """Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
+        Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
+        format 18.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def LowerClock(self, request, context):
         """Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
         of deliveries, retries and the like to the present. May be repeated safely.
@@ -505,6 +519,11 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.WriteOff,
                     request_deserializer=weir_dot_v1_dot_cluster__pb2.WriteOffRequest.FromString,
                     response_serializer=weir_dot_v1_dot_cluster__pb2.WriteOffResponse.SerializeToString,
+            ),
+            'Vacuum': grpc.unary_unary_rpc_method_handler(
+                    servicer.Vacuum,
+                    request_deserializer=weir_dot_v1_dot_cluster__pb2.VacuumRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_cluster__pb2.VacuumResponse.SerializeToString,
             ),
             'LowerClock': grpc.unary_unary_rpc_method_handler(
                     servicer.LowerClock,
@@ -1027,6 +1046,33 @@ class Cluster(object):
             '/weir.v1.Cluster/WriteOff',
             weir_dot_v1_dot_cluster__pb2.WriteOffRequest.SerializeToString,
             weir_dot_v1_dot_cluster__pb2.WriteOffResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Vacuum(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Cluster/Vacuum',
+            weir_dot_v1_dot_cluster__pb2.VacuumRequest.SerializeToString,
+            weir_dot_v1_dot_cluster__pb2.VacuumResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -461,6 +461,46 @@ class DeleteEntriesResponse(_message.Message):
     removed: int
     def __init__(self, removed: _Optional[int] = ...) -> None: ...
 
+class EraseRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "ids", "after", "end", "filter", "having", "remove_unmatched_results", "dry_run", "page_token")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    HAVING_FIELD_NUMBER: _ClassVar[int]
+    REMOVE_UNMATCHED_RESULTS_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    ids: _containers.RepeatedCompositeFieldContainer[_types_pb2.EntryId]
+    after: _types_pb2.EntryId
+    end: _types_pb2.EntryId
+    filter: str
+    having: str
+    remove_unmatched_results: bool
+    dry_run: bool
+    page_token: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ..., after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., filter: _Optional[str] = ..., having: _Optional[str] = ..., remove_unmatched_results: bool = ..., dry_run: bool = ..., page_token: _Optional[bytes] = ...) -> None: ...
+
+class EraseResponse(_message.Message):
+    __slots__ = ("entries", "dead_letters", "scheduled", "results", "unmatched_results", "next_page_token")
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULED_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    UNMATCHED_RESULTS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    entries: int
+    dead_letters: int
+    scheduled: int
+    results: int
+    unmatched_results: int
+    next_page_token: bytes
+    def __init__(self, entries: _Optional[int] = ..., dead_letters: _Optional[int] = ..., scheduled: _Optional[int] = ..., results: _Optional[int] = ..., unmatched_results: _Optional[int] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
+
 class DeleteStreamRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes")
     STREAM_FIELD_NUMBER: _ClassVar[int]

@@ -111,6 +111,11 @@ class StreamsStub(object):
                 request_serializer=weir_dot_v1_dot_streams__pb2.DeleteEntriesRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_streams__pb2.DeleteEntriesResponse.FromString,
                 _registered_method=True)
+        self.Erase = channel.unary_unary(
+                '/weir.v1.Streams/Erase',
+                request_serializer=weir_dot_v1_dot_streams__pb2.EraseRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_streams__pb2.EraseResponse.FromString,
+                _registered_method=True)
         self.DeleteStream = channel.unary_unary(
                 '/weir.v1.Streams/DeleteStream',
                 request_serializer=weir_dot_v1_dot_streams__pb2.DeleteStreamRequest.SerializeToString,
@@ -269,6 +274,15 @@ class StreamsServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Erase(self, request, context):
+        """Removes entries, their results and reasons in every group, and the stream's dead letters and scheduled
+        entries that match. Unfinished jobs end as cancelled. Each call does a part: repeat it with
+        `next_page_token` until that is empty, and add up the counts. May be repeated safely. It needs format 18.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def DeleteStream(self, request, context):
         """Removes a stream with all its entries and groups.
         """
@@ -398,6 +412,11 @@ def add_StreamsServicer_to_server(servicer, server):
                     servicer.DeleteEntries,
                     request_deserializer=weir_dot_v1_dot_streams__pb2.DeleteEntriesRequest.FromString,
                     response_serializer=weir_dot_v1_dot_streams__pb2.DeleteEntriesResponse.SerializeToString,
+            ),
+            'Erase': grpc.unary_unary_rpc_method_handler(
+                    servicer.Erase,
+                    request_deserializer=weir_dot_v1_dot_streams__pb2.EraseRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_streams__pb2.EraseResponse.SerializeToString,
             ),
             'DeleteStream': grpc.unary_unary_rpc_method_handler(
                     servicer.DeleteStream,
@@ -842,6 +861,33 @@ class Streams(object):
             '/weir.v1.Streams/DeleteEntries',
             weir_dot_v1_dot_streams__pb2.DeleteEntriesRequest.SerializeToString,
             weir_dot_v1_dot_streams__pb2.DeleteEntriesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Erase(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Streams/Erase',
+            weir_dot_v1_dot_streams__pb2.EraseRequest.SerializeToString,
+            weir_dot_v1_dot_streams__pb2.EraseResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! bundle    key:   the key of its last block | blocks u8 | 1
-//!           value: for each block: length u32, little-endian | bytes
+//!           value: for each block: length u32, little-endian | bytes. A removed block may have none
 //! removed   key:   the key of its last block | blocks u8 | 0 | bits u16, big-endian
 //!           value: empty. Bit n is set if the block at position n was removed
 //! ```
@@ -12,7 +12,6 @@
 
 use base::Fields;
 use bytes::{BufMut, Bytes};
-use store::Part;
 use streams::id::{BlockKey, BlockNumber};
 use streams::{block_of_part, block_part_key};
 
@@ -97,11 +96,11 @@ pub(super) fn before(block: BlockKey) -> Bytes {
 }
 
 /// The value of a bundle with these blocks.
-pub(super) fn pack(blocks: &[Part]) -> Bytes {
-    let mut value = Vec::with_capacity(blocks.iter().map(|block| 4 + block.value.len()).sum());
+pub(super) fn pack<'a>(blocks: impl Iterator<Item = &'a Bytes> + Clone) -> Bytes {
+    let mut value = Vec::with_capacity(blocks.clone().map(|block| 4 + block.len()).sum());
     for block in blocks {
-        value.put_u32_le(u32::try_from(block.value.len()).expect("a block is far below 4 GiB"));
-        value.put_slice(&block.value);
+        value.put_u32_le(u32::try_from(block.len()).expect("a block is far below 4 GiB"));
+        value.put_slice(block);
     }
     value.into()
 }

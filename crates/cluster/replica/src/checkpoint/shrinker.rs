@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::Clock;
 use parking_lot::Mutex;
-use store::{Error, Obstacle, ShrinkStep, ShrinkTerms, Shrinking, Store};
+use store::{Demand, Error, Obstacle, ShrinkStep, ShrinkTerms, Shrinking, Store};
 
 /// The interval between steps that find no work.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -40,17 +40,33 @@ pub struct Conditions {
 }
 
 /// A callback that reads the current `Conditions`. It returns `None` while the cluster's format allows
-/// no shrinking.
+/// no shrinking, or if the store has no file.
 pub(crate) type ReadConditions = Box<dyn Fn() -> Option<Conditions> + Send>;
 
-/// The progress of shrinking after the last step, for other threads. Reading it never waits for the
-/// disk.
+/// Tells other threads the progress of shrinking after the last step, and takes their demands. It never waits for the disk.
 #[derive(Clone, Default)]
-pub struct ShrinkStatus(Arc<Mutex<Shrinking>>);
+pub struct ShrinkerHandle(Arc<Mutex<Shared>>);
 
-impl ShrinkStatus {
+#[derive(Default)]
+struct Shared {
+    last_step: ShrinkStep,
+    demand: Demand,
+}
+
+impl ShrinkerHandle {
     pub fn get(&self) -> Shrinking {
-        *self.0.lock()
+        self.0.lock().last_step.state
+    }
+
+    /// Demands a copy of the store, however little of it is wasted.
+    pub fn demand_copy(&self) -> Demand {
+        let mut shared = self.0.lock();
+        shared.demand.0 += 1;
+        shared.demand
+    }
+
+    pub fn has_met(&self, demand: Demand) -> bool {
+        self.0.lock().last_step.met >= demand
     }
 }
 
@@ -59,7 +75,9 @@ pub struct Shrinker {
     clock: Arc<dyn Clock>,
     conditions: ReadConditions,
     slack_bytes: u64,
-    status: ShrinkStatus,
+    handle: ShrinkerHandle,
+    /// The latest demand that a step has seen.
+    demand: Demand,
     /// When the next step is due, although there is other work.
     due_at: Duration,
     /// While the store's smaller copy is behind, the next checkpoint waits, at most until this time.
@@ -87,7 +105,8 @@ impl Shrinker {
             clock,
             conditions,
             slack_bytes: slack_bytes.clamp(SLACK_BYTES_MIN, SLACK_BYTES_MAX),
-            status: ShrinkStatus::default(),
+            handle: ShrinkerHandle::default(),
+            demand: Demand::default(),
             due_at: Duration::ZERO,
             catch_up_until: Duration::ZERO,
             was_in_checkpoint: false,
@@ -96,8 +115,8 @@ impl Shrinker {
         }
     }
 
-    pub fn status(&self) -> ShrinkStatus {
-        self.status.clone()
+    pub fn handle(&self) -> ShrinkerHandle {
+        self.handle.clone()
     }
 
     /// Whether the next step of shrinking the store's file should run before the checkpointer's other
@@ -115,7 +134,7 @@ impl Shrinker {
     /// Whether shrinking the store's file is in progress, so that an otherwise idle checkpointer should
     /// run a step.
     pub(super) fn is_working(&self) -> bool {
-        self.status.get().is_working()
+        self.handle.get().is_working()
     }
 
     /// Runs one step of shrinking the store's file, and schedules the next. Returns whether shrinking is
@@ -124,8 +143,9 @@ impl Shrinker {
         let began = self.clock.monotonic();
         let result = self.step_store(began);
         let now = self.clock.monotonic();
-        let ShrinkStep { state, is_behind } = result.as_ref().copied().unwrap_or_default();
-        *self.status.0.lock() = state;
+        let step = result.as_ref().copied().unwrap_or_default();
+        self.handle.0.lock().last_step = step;
+        let ShrinkStep { state, is_behind, .. } = step;
         if !is_behind {
             self.catch_up_until = Duration::ZERO;
         }
@@ -137,15 +157,20 @@ impl Shrinker {
     }
 
     fn step_store(&mut self, now: Duration) -> Result<ShrinkStep, Error> {
+        let demand = self.handle.0.lock().demand;
+        if std::mem::replace(&mut self.demand, demand) < demand {
+            self.may_begin_at = now;
+        }
         let Some(Conditions { room_bytes, is_emptying }) = (self.conditions)() else {
             self.may_begin_at = now + START_DELAY;
-            return Ok(ShrinkStep::default());
+            return Ok(ShrinkStep { met: demand, ..ShrinkStep::default() });
         };
         self.store.shrink(ShrinkTerms {
             slack_bytes: self.slack_bytes,
             room_bytes,
             is_emptying,
             may_begin: now >= self.may_begin_at,
+            demand,
         })
     }
 

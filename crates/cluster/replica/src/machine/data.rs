@@ -305,11 +305,12 @@ impl Data {
         self.state.end_defaults_search();
     }
 
-    /// Whether a peer's copy of a part can replace this replica's own. A block is the same on all
-    /// replicas, but an index page changes with each deletion in it, and the peer may be ahead or
-    /// behind.
+    /// Whether a peer's copy of a part can replace this replica's own. The peer may be ahead or
+    /// behind: an index page changes with each deletion in it, and a vacuum blanks the deleted entries of a block.
     pub fn is_own_part(&self, key: &[u8], value: &Bytes) -> Result<bool, Broken> {
-        let Some((stream, page)) = streams::page_of_part(key) else { return Ok(true) };
+        let Some((stream, page)) = streams::page_of_part(key) else {
+            return self.blocks.source.has_live_entries(key, value);
+        };
         let check =
             self.blocks.open(|blocks| self.state.check_page(blocks, stream, page, value))?;
         Ok(check == PageCheck::Expected)

@@ -54,8 +54,10 @@ fn key(number: u64) -> Bytes {
 /// A block that can't be compressed, and is the same on all nodes.
 fn block(number: u64) -> Part {
     let by = SeededEntropy::new(number);
-    let words = (0..BLOCK_BYTES / 8).flat_map(|_| by.next_u64().to_le_bytes());
-    Part { key: key(number), value: words.collect() }
+    let mut bytes = Vec::from_iter((0..BLOCK_BYTES / 8).flat_map(|_| by.next_u64().to_le_bytes()));
+    // The first byte says whether a block is blanked.
+    bytes[0] = 1;
+    Part { key: key(number), value: bytes.into() }
 }
 
 fn open_store(storage: &NodeStorage, budget_bytes: Option<u64>) -> Arc<Archive> {

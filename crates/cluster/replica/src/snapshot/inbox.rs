@@ -11,6 +11,8 @@ use base::ShardId;
 use bytes::Bytes;
 use store::{CheckpointNumber, Error, PUT_PARTS_MAX, Part, Store, Switch};
 
+use streams::Block;
+
 use super::ranges::{BlockRange, BlockRanges, RANGES_MAX};
 use super::walk::list_blocks;
 use crate::runtime::types::FieldReader;
@@ -102,6 +104,10 @@ impl Inbox {
     /// and the next [`Inbox::put`] must write exactly these blocks.
     pub(super) fn admit(&mut self, store: &dyn Store, run: &[Part]) -> Option<BlockRange> {
         let range = BlockRange::between(&run.first()?.key, &run.last()?.key)?;
+        // A later transfer may bring an older checkpoint, in which a blanked entry is still live.
+        if run.iter().any(|block| Block::is_blanked(&block.value)) {
+            return None;
+        }
         let bytes = bytes_of(run);
         let is_worth_it = match store.long_stripe_bytes() {
             // Shorter runs would stay in sled, where nothing archives an inbox.

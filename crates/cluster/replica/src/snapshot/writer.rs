@@ -14,7 +14,7 @@ use base::sum::crc32c_append;
 use base::{Feature, ShardId};
 use bytes::Bytes;
 use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store};
-use streams::block_of_part;
+use streams::{Block, block_of_part};
 
 use super::inbox::{Inbox, InboxGuard};
 use super::ranges::{BlockRange, BlockRanges};
@@ -389,9 +389,13 @@ impl SnapshotWriter {
     }
 }
 
+/// A blanked block is a run of its own, since the inbox admits none.
 fn are_consecutive_blocks(part: &Part, next: &Part) -> bool {
     match (block_of_part(&part.key), block_of_part(&next.key)) {
-        (Some(block), Some(next)) => BlockRange::of(block).is_followed_by(next),
+        (Some(block), Some(next_block)) => {
+            BlockRange::of(block).is_followed_by(next_block)
+                && ![part, next].iter().any(|it| Block::is_blanked(&it.value))
+        }
         _ => false,
     }
 }

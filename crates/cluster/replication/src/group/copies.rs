@@ -1,6 +1,7 @@
 //! Counts the bytes of the checkpoints that this node receives, for its status.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -14,7 +15,10 @@ const RATE_SPAN: Duration = Duration::from_secs(5);
 
 /// Tracks the progress of the newest incoming checkpoint copy of each shard.
 #[derive(Default)]
-pub struct Copies(Mutex<BTreeMap<ShardId, Weak<Mutex<CopyProgress>>>>);
+pub struct Copies {
+    newest: Mutex<BTreeMap<ShardId, Weak<Mutex<CopyProgress>>>>,
+    begun_count: AtomicU64,
+}
 
 /// Counts the bytes of one incoming checkpoint copy. The node's status lists the copy until this meter
 /// is dropped.
@@ -40,8 +44,14 @@ impl Copies {
         let start = Sample { at: Instant::now(), bytes: 0 };
         let progress = CopyProgress { from, bytes: 0, older: start, newer: start };
         let progress = Arc::new(Mutex::new(progress));
-        self.0.lock().insert(shard, Arc::downgrade(&progress));
+        self.newest.lock().insert(shard, Arc::downgrade(&progress));
+        self.begun_count.fetch_add(1, Ordering::SeqCst);
         CopyMeter(progress)
+    }
+
+    /// The number of copies that have begun in this process.
+    pub fn begun_count(&self) -> u64 {
+        self.begun_count.load(Ordering::SeqCst)
     }
 
     /// The copies that are under way, ordered by shard.
@@ -49,7 +59,7 @@ impl Copies {
         let of = |(shard, progress): (&ShardId, &Weak<Mutex<CopyProgress>>)| {
             Some(progress.upgrade()?.lock().status(*shard))
         };
-        self.0.lock().iter().filter_map(of).collect()
+        self.newest.lock().iter().filter_map(of).collect()
     }
 }
 

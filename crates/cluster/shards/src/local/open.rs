@@ -45,7 +45,7 @@ pub(super) fn open_store(
     parts: &CommonParts,
     journal: &Journal,
     notes: &mut Vec<DamagedPart>,
-) -> Result<Arc<Archive>, FatalCause> {
+) -> Result<Arc<Bundled>, FatalCause> {
     let CommonParts { options, environment, data_dir, .. } = parts;
     let stores = &*environment.stores;
     let dir = options.data_dir.join(guard::STORE_DIR);
@@ -70,14 +70,17 @@ pub(super) fn open_store(
         }
         Err(error) => return Err(error.into()),
     };
-    Ok(Arc::new(open_archive(parts, store)?))
+    Ok(Arc::new(Bundled::new(store, parts.router.format.clone())))
 }
 
-fn open_archive(parts: &CommonParts, store: Arc<dyn Store>) -> Result<Archive, store::Error> {
+pub(super) fn open_archive(
+    parts: &CommonParts,
+    store: Arc<dyn Store>,
+) -> Result<Archive, store::Error> {
     let CommonParts { options, environment, router, .. } = parts;
     let format = router.format.clone();
     Archive::open(archive::Setup {
-        store: Arc::new(Bundled::new(store, format.clone())),
+        store,
         disk: environment.disk.clone(),
         dir: options.data_dir.join(guard::ARCHIVE_DIR),
         clock: environment.clock.clone(),

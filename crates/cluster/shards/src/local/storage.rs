@@ -7,7 +7,8 @@ use archive::Archive;
 use base::{Clock, Feature, ShardId};
 use journal::guard::DamagedPart;
 use journal::{Journal, Witness};
-use replica::checkpoint::shrinker::{Conditions, ShrinkStatus, Shrinker};
+use replica::bundles::Bundled;
+use replica::checkpoint::shrinker::{Conditions, Shrinker, ShrinkerHandle};
 use replica::checkpoint::{Checkpointer, CheckpointerHandle};
 use replica::fork::is_unfinished_fork;
 use replica::machine::data::{BlockCache, Data, StateMemory};
@@ -18,7 +19,7 @@ use replica::state::{Replica, Setup};
 use replica::{checkpoint, log};
 use shard_api::DiskSpace;
 use shard_api::format::InUse;
-use store::{Shrinking, Store};
+use store::Store;
 use streams::{Dialect, State};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -27,7 +28,7 @@ use crate::disk::data_dir::DataDir;
 use crate::disk::gauge::DiskGauge;
 use crate::environment::Driver;
 use crate::fatal::FatalCause;
-use crate::local::open::{open_journal, open_store};
+use crate::local::open::{open_archive, open_journal, open_store};
 use crate::local::workers::Workers;
 
 /// The divisor of the memory limit for the block cache with its dirty blocks.
@@ -42,11 +43,13 @@ pub(crate) struct Storage {
     store: Arc<dyn Store>,
     /// The object behind `store`, with the archive's own methods.
     archive: Arc<Archive>,
+    /// The store that `archive` wraps.
+    bundles: Arc<Bundled>,
     offload: Offload,
     cache: Arc<BlockCache>,
     state_memory: Arc<StateMemory>,
     checkpointer: CheckpointerHandle,
-    shrinking: ShrinkStatus,
+    shrinker: ShrinkerHandle,
     workers: Workers,
     gauge: Arc<DiskGauge>,
     clock: Arc<dyn Clock>,
@@ -73,7 +76,8 @@ impl Storage {
         let CommonParts { options, environment, data_dir, gauge, fatal, .. } = parts;
         let (journal, committer) = open_journal(parts, witness)?;
         let mut notes = data_dir.damage_notes()?;
-        let archive = open_store(parts, &journal, &mut notes)?;
+        let bundles = open_store(parts, &journal, &mut notes)?;
+        let archive = Arc::new(open_archive(parts, bundles.clone())?);
 
         let mut workers = Workers::new(environment.driver.clone(), fatal.clone());
         workers.start_committer(committer, &journal);
@@ -83,7 +87,7 @@ impl Storage {
             ..checkpoint::Options::default()
         };
         let shrinker = shrinker(parts, &archive);
-        let shrinking = shrinker.status();
+        let shrinker_handle = shrinker.handle();
         let checkpointer =
             Checkpointer::new(journal.clone(), environment.clock.clone(), limits, [])
                 .with_archive(archive.clone())
@@ -98,8 +102,9 @@ impl Storage {
             offload: environment.driver.offload(),
             cache: Arc::new(BlockCache::new(saturating_usize(options.memory_bytes / BLOCKS_PART))),
             state_memory: parts.memory.state.clone(),
+            bundles,
             checkpointer: handle,
-            shrinking,
+            shrinker: shrinker_handle,
             workers,
             gauge: gauge.clone(),
             clock: environment.clock.clone(),
@@ -143,9 +148,16 @@ impl Storage {
         Ok(self.store.bytes_on_disk()?.saturating_sub(self.archive.status().bytes_on_disk))
     }
 
-    /// The store's progress in shrinking its file.
-    pub(crate) fn shrinking(&self) -> Shrinking {
-        self.shrinking.get()
+    pub(crate) fn bundles(&self) -> &Arc<Bundled> {
+        &self.bundles
+    }
+
+    pub(crate) fn checkpointer(&self) -> &CheckpointerHandle {
+        &self.checkpointer
+    }
+
+    pub(crate) fn shrinker(&self) -> &ShrinkerHandle {
+        &self.shrinker
     }
 
     /// Opens a shard's replica. If a split has just created the shard, `forked` is the state of its first

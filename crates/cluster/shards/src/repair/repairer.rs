@@ -161,6 +161,8 @@ impl Repairer<'_> {
             storage.wake_checkpointer();
         }
         if !is_complete {
+            // A peer's blanked block is taken only once a checkpoint has the deletions.
+            replica.request_checkpoint();
             let archive = storage.archive().clone();
             storage.offload().run(move || archive.recheck(shard)).await?;
         }

@@ -40,6 +40,7 @@ use crate::status::reader::StatusReader;
 use crate::supervisor::{CheckedParts, Supervisor};
 use crate::tasks::Tasks;
 use crate::users::sync::UserSync;
+use crate::vacuum::turns::Vacuum;
 
 /// The parts that no request of a client or an operator goes to.
 struct BackgroundParts {
@@ -115,6 +116,7 @@ impl NodeParts {
             lineage.clone(),
         );
 
+        let vacuum = Vacuum::new(parts, groups.clone(), intake.clone(), snapshots.clone());
         let node = Self {
             leader_transfers: LeaderTransfers::new(parts),
             figures: Arc::new(FiguresExchange::new(
@@ -127,6 +129,7 @@ impl NodeParts {
                 intake: intake.clone(),
                 keeper: keeper.clone(),
             }),
+            vacuum: Arc::new(vacuum),
             common,
             groups,
             intake,
@@ -170,6 +173,7 @@ impl NodeParts {
             refills: refills.clone(),
             figures: self.figures.clone(),
             write_offs: self.write_offs.clone(),
+            vacuum: self.vacuum.clone(),
             lineage: self.lineage.clone(),
         }));
 
@@ -197,6 +201,7 @@ impl NodeParts {
         ));
         self.tasks.spawn(bus.clone().end_overdue_waits());
         self.tasks.spawn(lag.run());
+        self.tasks.spawn(self.vacuum.clone().run());
         self.tasks.spawn(self.lineage.clone().run());
         self.spawn_vital(Supervisor::new(&self.common, self.groups.clone(), checked).run());
         let monitor = Monitor::new(

@@ -8,8 +8,8 @@ use base::{ClusterId, Feature, Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shard_api::{
-    AdminError, BackupError, DiskUsage, KnownUsers, Management, Member, Members, ProposeError,
-    ScrubCursor, Scrubbed, ShardBackup, Unavailable, Unreached,
+    AdminError, BackupError, DiskUsage, KnownUsers, Management, Member, Members, NodeVacuum,
+    ProposeError, ScrubCursor, Scrubbed, ShardBackup, Unavailable, Unreached, VacuumId,
 };
 use streams::Activity;
 use streams::lost::LostEntries;
@@ -71,6 +71,10 @@ impl Management for ShardService {
 
     fn write_off(&self, is_dry_run: bool) -> BoxFuture<'_, Result<Vec<LostEntries>, AdminError>> {
         Box::pin(self.parts().write_offs.run(is_dry_run))
+    }
+
+    fn vacuum(&self, id: VacuumId) -> BoxFuture<'_, Result<Vec<NodeVacuum>, AdminError>> {
+        Box::pin(self.parts().vacuum.step(id))
     }
 
     fn back_up(

@@ -180,7 +180,7 @@ impl StatusReader {
             store_to_copy_bytes: self
                 .groups
                 .storage()
-                .map_or(0, |it| it.shrinking().to_copy_bytes()),
+                .map_or(0, |it| it.shrinker().get().to_copy_bytes()),
             node_id_next: meta.node_next().0,
             format: meta.format(),
             formed: self.formation.has_formed(),

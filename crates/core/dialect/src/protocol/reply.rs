@@ -101,6 +101,7 @@ pub fn write(
         | Reply::GroupPage(_)
         | Reply::KeysAhead(_)
         | Reply::Crons(_)
+        | Reply::Erased(_)
         | Reply::PendingPage(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),
         Reply::Script(items) | Reply::Publishing { items, .. } => {

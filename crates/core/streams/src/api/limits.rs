@@ -122,6 +122,16 @@ pub const REPEATED_ITEMS_MAX: u64 = 2_000_000;
 /// A whole transaction counts as one command. No command with at most [`ITEMS_MAX`] ids exceeds it.
 pub const DELETION_PAGES_MAX: usize = ITEMS_MAX as usize;
 
+/// The most ids in one step of an erasure.
+pub const ERASED_IDS_MAX: usize = 250;
+
+/// The most jobs that one step of an erasure examines: its ids, in each group that it visits. Each may rewrite two pages
+/// of outcomes.
+pub const ERASED_JOBS_MAX: usize = 1000;
+
+/// The most streams that one step of a vacuum examines, and whose open blocks one command blanks. Each may have to be loaded.
+pub const BLANKED_STREAMS_MAX: usize = 100;
+
 /// The most bytes of entries that one command copies into dead letters or out of them, beyond one entry. A whole
 /// transaction counts as one command. The copies stay in memory until a checkpoint has them.
 pub const LETTERS_BYTES_MAX: u64 = 32 << 20;

@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::collection::{CollectionType, Reading, SetOperation};
 use super::delivery::Token;
+use super::erasure::{Erasure, ResultsPosition};
 use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::read::{ReadGroup, ReadLimits};
@@ -74,6 +75,10 @@ pub enum Query {
     Jobs { key: Bytes, group: Bytes, ids: Vec<EntryId> },
     /// Whether these tokens are still valid. The reply says what their extensions would get.
     Tokens { key: Bytes, group: Bytes, tokens: Vec<Token> },
+    /// What a step of an erasure would remove.
+    Erasure(Erasure),
+    /// The next results whose entries the stream no longer has.
+    OrphanedResults { key: Bytes, from: ResultsPosition },
     /// GET, STRLEN and DIGEST.
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.

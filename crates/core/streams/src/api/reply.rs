@@ -11,6 +11,7 @@ use super::clock::AheadPage;
 use super::collection::Listing;
 use super::controls::Holds;
 use super::delivery::{Fetched, Settled};
+use super::erasure::Erased;
 use super::error::Refusal;
 use super::id::StreamNumber;
 use super::jobs::JobStates;
@@ -105,6 +106,8 @@ pub enum Reply<E> {
     Reasons(Vec<(EntryId, Bytes)>),
     /// XGROUP STATE and XGROUP CANCEL.
     Jobs(JobStates),
+    /// The result of a step of an erasure, or of a query for one.
+    Erased(Box<Erased>),
     /// TYPE; `None` if the key doesn't exist.
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.

@@ -5,6 +5,8 @@
 use bytes::Bytes;
 
 use super::collection::Value;
+use super::controls::Holds;
+use super::erasure::Erased;
 use super::error::Refusal;
 use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
 use super::scripting::{Item, ScriptRefusal};
@@ -63,6 +65,7 @@ impl<E> Reply<E> {
             | Self::Crons(_)
             | Self::Reasons(_)
             | Self::Jobs(_)
+            | Self::Erased(_)
             | Self::KeysAhead(_)
             | Self::Script(_)
             | Self::Publishing { .. }
@@ -107,11 +110,9 @@ impl<E> Reply<E> {
             Self::KeysAhead(page) => named_items(page.keys.iter().map(|(key, _)| key)),
             Self::Crons(crons) => crons.iter().map(|it| ITEM_BYTES + it.bytes()).sum(),
             Self::Reasons(list) => named_items(list.iter().map(|(_, reason)| reason)),
+            Self::Erased(erased) => erased_bytes(erased),
             Self::Jobs(jobs) => jobs.states.iter().map(|it| ITEM_BYTES + it.text_bytes()).sum(),
-            Self::Holds(holds) => {
-                let largest = holds.largest.iter().flatten().map(|it| &it.value);
-                named_items(holds.blocking.iter().map(|it| &it.value).chain(largest))
-            }
+            Self::Holds(holds) => holds_bytes(holds),
             Self::Scheduled(page) => page.entries.len() * ITEM_BYTES + page.text_bytes(),
             Self::AutoClaimed { claimed, deleted, .. } => {
                 let ids = if let Claimed::Ids(ids) = claimed { ids.len() } else { 0 };
@@ -164,6 +165,7 @@ impl<E> Reply<E> {
             Self::Pending(lines) => lines.len() * RECORD_BYTES,
             Self::PendingPage(lines) => lines.len() * LARGE_RECORD_BYTES,
             Self::Consumers(consumers) => consumers.len() * RECORD_BYTES,
+            Self::Erased(erased) => erased.ids.len() * ITEM_BYTES,
             Self::Jobs(jobs) => jobs.states.len() * RECORD_BYTES,
             Self::Groups(groups) => groups.len() * LARGE_RECORD_BYTES,
             Self::StreamPage(page) => page.items.len() * LARGE_RECORD_BYTES,
@@ -272,6 +274,15 @@ fn entry_bytes(entry: &Entry) -> usize {
 /// The size of a list of items with these names.
 fn named_items<'a>(names: impl Iterator<Item = &'a Bytes>) -> usize {
     names.map(|name| ITEM_BYTES + name.len()).sum()
+}
+
+fn erased_bytes(erased: &Erased) -> usize {
+    erased.ids.len() * ITEM_BYTES + erased.next.as_ref().map_or(0, |it| it.group.len())
+}
+
+fn holds_bytes(holds: &Holds) -> usize {
+    let largest = holds.largest.iter().flatten().map(|it| &it.value);
+    named_items(holds.blocking.iter().map(|it| &it.value).chain(largest))
 }
 
 fn group_bytes(group: &GroupFullInfo) -> usize {

@@ -156,6 +156,8 @@ pub enum Behaviour {
     ConditionsAbort,
     /// A script that acknowledges or removes something gets a savepoint at its start.
     RemovingScriptsSave,
+    /// COPY blanks the deleted entries of the copy, so that it can't bring back what a vacuum removes.
+    BlankCopies,
     /// A cancelled job holds up no read and no NOOVERLAP, and a claim frees its key. Only a seek back to before the
     /// job reopens it. Cancelling a dead job deletes its dead letter.
     CancelledMeansEnded,
@@ -253,6 +255,7 @@ impl Behaviour {
             | Self::BoundedWalks
             | Self::LookAheadRestrictions
             | Self::ArchivedTexts
+            | Self::BlankCopies
             | Self::DefaultBackoff => Rules::V18,
         }
     }

@@ -3,13 +3,15 @@
 //! memory at once, so a stream that is too large for that is refused, and so are further copies in a
 //! transaction once they are too large together.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::api::error::{Fault, Refusal};
 use crate::api::event::Event;
 use crate::api::policy::Retention;
 use crate::api::reply::Reply;
-use crate::api::rules::Rules;
+use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::key::{Key, KeyValue};
 use crate::data::stream::Stream;
@@ -42,7 +44,9 @@ impl ApplyContext<'_> {
             blocks_bytes.map(|bytes| bytes + other_bytes(source, self.state.rules)).filter(fits);
         let Some(bytes) = bytes else { return Err(Refusal::TooBigToCopy.into()) };
         let value = match source.value() {
-            KeyValue::Stream(stream) => KeyValue::Stream(stream.copy(self.blocks)?.into()),
+            KeyValue::Stream(stream) => {
+                KeyValue::Stream(stream.copy(self.blocks, self.state.rules)?.into())
+            }
             other => other.clone().into_unsaved(),
         };
         let expires_ms = source.expires_ms.get();
@@ -85,7 +89,7 @@ impl KeyValue {
 
 impl Stream {
     /// A copy of the stream with all its blocks in memory.
-    fn copy(&self, blocks: &dyn Blocks) -> Result<Self, Fault> {
+    fn copy(&self, blocks: &dyn Blocks, rules: Rules) -> Result<Self, Fault> {
         // Not a clone of the whole: no limit counts the timetable, which may be huge.
         let mut copy = Self {
             meta: self.meta.clone(),
@@ -100,11 +104,16 @@ impl Stream {
         };
         copy.mark_unsaved();
         copy.remove_policies_and_retention();
+        let blanks = rules.has(Behaviour::BlankCopies);
+        if let Some(tail) = copy.tail.change().as_mut().filter(|_| blanks) {
+            tail.blank();
+        }
         for entry in Vec::from_iter(copy.index.loose_entries()) {
             let number = entry.meta.number;
             let block = self.block(blocks, number)?;
             copy.unsaved.sealed.push(number);
-            copy.resident.insert(number, block);
+            let blanked = entry.deletions.filter(|_| blanks).and_then(|it| block.blanked(it.bits));
+            copy.resident.insert(number, blanked.map_or(block, Arc::new));
         }
         Ok(copy)
     }

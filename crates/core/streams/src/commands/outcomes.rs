@@ -65,28 +65,28 @@ impl ApplyContext<'_> {
         ends.map_or(Ok(()), |ends| self.record(key, name, ends, last))
     }
 
-    /// Removes the outcomes of jobs that a redrive or FORCE has reopened. Otherwise such a job would show its earlier
-    /// end again if a trim took it from the group.
+    /// Removes the outcomes of jobs that are erased, or that a redrive or FORCE has reopened. A reopened job would otherwise
+    /// show its earlier end again if a trim took it from the group.
     pub(super) fn remove_outcomes(
         &mut self,
         key: &Bytes,
         name: &Bytes,
-        reopened: &[EntryId],
+        ids: &[EntryId],
     ) -> Result<(), Fault> {
-        if reopened.is_empty() || !self.state.rules.has(Behaviour::ReopeningVoidsOutcome) {
+        if ids.is_empty() || !self.state.rules.has(Behaviour::ReopeningVoidsOutcome) {
             return Ok(());
         }
         let stream = self.state.find_stream(key).filter(|it| it.timetable.is_some());
         let Some(list) = stream.and_then(|it| it.groups.get(name)?.meta.outcomes) else {
             return Ok(());
         };
-        self.state.running.handled_items += reopened.len() as u64;
+        self.state.running.handled_items += ids.len() as u64;
         self.change_timetable(key, |timetable, blocks| {
             timetable.outcomes.remove(
                 &mut timetable.parts,
                 blocks,
                 list,
-                &reopened.iter().copied().collect(),
+                &ids.iter().copied().collect(),
             )
         })
     }

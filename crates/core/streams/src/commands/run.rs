@@ -66,6 +66,7 @@ impl ApplyContext<'_> {
             StreamCommand::DeleteIdle { key } => self.delete_idle(key),
             StreamCommand::ExpireIds { key } => self.expire_ids(key),
             StreamCommand::ExpireOutcomes { key } => self.expire_outcomes(key),
+            StreamCommand::Erase(erasure) => self.erase(erasure),
         }
     }
 
@@ -167,6 +168,8 @@ impl ApplyContext<'_> {
             ShardCommand::LowerClock => self.lower_clock(),
             ShardCommand::ClampTimes => self.clamp_times(),
             ShardCommand::WriteOff(all) => self.write_off(all),
+            ShardCommand::BlankOpenBlocks(streams) => self.blank_open_blocks(streams),
+            ShardCommand::ForgetReplies { gone } => self.forget_replies(gone),
             ShardCommand::Split { .. } => Ok(Reply::Nil),
         }
     }

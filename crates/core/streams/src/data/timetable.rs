@@ -101,7 +101,11 @@ impl Timetable {
         Ok(self.names.get(&self.parts, blocks, name)?.is_some())
     }
 
-    fn at(&self, blocks: &dyn Blocks, position: EntryId) -> Result<Option<Record>, Fault> {
+    pub(crate) fn at(
+        &self,
+        blocks: &dyn Blocks,
+        position: EntryId,
+    ) -> Result<Option<Record>, Fault> {
         let key = key_of(position);
         let value = self.entries.get(&self.parts, blocks, &key)?;
         value.map(|value| Record::decode(&key, value)).transpose()

@@ -65,6 +65,7 @@ tagged! {
         DeleteIdle => DeleteIdle { key },
         ExpireIds => ExpireIds { key },
         ExpireOutcomes => ExpireOutcomes { key },
+        Erase => Erase(erasure),
         Retain => Retain { key, retention, from },
         SetId => SetId { key, last_id, entries_added, max_deleted_id },
         Trim => Trim { key, trim },
@@ -110,6 +111,8 @@ tagged! {
         Watch => Watch { keys },
     }
     in Shard(ShardCommand) {
+        BlankOpenBlocks => BlankOpenBlocks(streams),
+        ForgetReplies => ForgetReplies { gone },
         ClampTimes => ClampTimes,
         ExpireDue => ExpireDue,
         Flush => Flush,

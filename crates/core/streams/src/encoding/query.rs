@@ -51,6 +51,8 @@ tagged! {
         Exists { keys },
         GroupPage { key, from, count },
         Groups { key },
+        Erasure(erasure),
+        OrphanedResults { key, from },
         Jobs { key, group, ids },
         KeyAt { position },
         Keys { pattern },

@@ -98,6 +98,7 @@ tagged! {
         Deliveries(streams),
         Entries(entries),
         Ids(ids),
+        Erased(erased),
         Jobs(jobs),
         Keys(keys),
         KeysAhead(page),

@@ -122,6 +122,9 @@ tags! {
         Cancel = 242,
         ExpireOutcomes = 243,
         FreeKeys = 244,
+        Erase = 245,
+        BlankOpenBlocks = 246,
+        ForgetReplies = 247,
     }
 }
 
@@ -173,6 +176,8 @@ tags! {
         WouldDeliverContinued = 240,
         Jobs = 241,
         Tokens = 242,
+        Erasure = 243,
+        OrphanedResults = 244,
     }
 }
 
@@ -277,6 +282,7 @@ tags! {
         HoldsWithLargest = 211,
         Jobs = 240,
         HoldsWithLevels = 241,
+        Erased = 242,
     }
 }
 

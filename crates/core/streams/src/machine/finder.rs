@@ -67,6 +67,12 @@ impl<'a> Finder<'a> {
             Source::Open(open) => open.entries(),
         };
         let live = search.find(entries, id).filter(|found| !span.is_deleted(found.position));
+        if matches!(self.index, Index::Past(..)) && live.is_some_and(|found| found.is_blank()) {
+            return Err(Fault::Damaged {
+                what: "earlier reply",
+                detail: format!("{id} was blanked since"),
+            });
+        }
         Ok(Entry { id, fields: live.map(|found| found.texts()) })
     }
 

@@ -141,7 +141,7 @@ impl Reply<EntryRef> {
     }
 
     /// Whether the reply, or that to one of its steps, has entries with their fields.
-    fn has_resolved_entries(&self) -> bool {
+    pub(crate) fn has_resolved_entries(&self) -> bool {
         match self {
             Self::Transaction(steps) => steps.iter().any(Self::has_resolved_entries),
             reply => matches!(reply, Self::Resolved(_)),

@@ -44,6 +44,7 @@ pub(super) fn resolve(
         Reply::Crons(crons) => Reply::Crons(crons),
         Reply::Reasons(list) => Reply::Reasons(list),
         Reply::Jobs(jobs) => Reply::Jobs(jobs),
+        Reply::Erased(erased) => Reply::Erased(erased),
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),
         Reply::Script(items) => Reply::Script(items),

@@ -184,6 +184,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::Crons(_)
         | Reply::Reasons(_)
         | Reply::Jobs(_)
+        | Reply::Erased(_)
         | Reply::KeysAhead(_)
         | Reply::Script(_)
         | Reply::Publishing { .. }

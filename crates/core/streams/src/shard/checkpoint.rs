@@ -31,3 +31,4 @@ pub(crate) mod write;
 
 #[cfg(test)]
 mod fuzz;
+pub(crate) mod remains;

@@ -72,6 +72,11 @@ impl State {
         self.keys.evicted.has_resting()
     }
 
+    /// Whether an evicted stream needs upkeep whatever the time is.
+    pub(crate) fn has_overdue_stubs(&self) -> bool {
+        self.keys.evicted.due(0).next().is_some()
+    }
+
     /// Handles a lookup that found no stream in memory: if the stream has a stub, records it in `missed`.
     /// Always returns `None`.
     pub(super) fn miss<T>(&self, stub: Option<Stub<'_>>) -> Option<T> {

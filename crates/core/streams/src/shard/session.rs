@@ -66,6 +66,17 @@ impl Sessions {
         self.by_id.get(&origin.session()).filter(|it| it.incarnation == origin.incarnation)
     }
 
+    /// Forgets all replies of the sessions that meet a condition.
+    pub(crate) fn forget_replies(&mut self, meets: impl Fn(SessionId, &Session) -> bool) {
+        for (id, session) in
+            self.by_id.iter_mut().filter(|(id, it)| !it.kept.is_empty() && meets(**id, it))
+        {
+            session.forget_below(u64::MAX);
+            session.changed = true;
+            self.changed.push(*id);
+        }
+    }
+
     /// Replaces one of the replies that are kept for a gateway.
     pub(crate) fn replace_kept(&mut self, id: SessionId, at: usize, reply: Reply<EntryRef>) {
         let Some(incarnation) = self.by_id.get(&id).map(|it| it.incarnation) else { return };

@@ -135,7 +135,7 @@ fn a_decoded_batch_consists_of_slices_of_its_bytes() {
 }
 
 /// The checkpoints that must stay readable.
-const CHECKPOINTS: [&str; 23] = [
+const CHECKPOINTS: [&str; 26] = [
     "checkpoint.txt",
     // Version 1 of groups, which contains their consumers.
     "checkpoint_consumers_inside.txt",
@@ -160,6 +160,9 @@ const CHECKPOINTS: [&str; 23] = [
     "checkpoint_snoozes.txt",
     "checkpoint_trimmed.txt",
     "checkpoint_jobs.txt",
+    "checkpoint_reopened.txt",
+    "checkpoint_archivable.txt",
+    "checkpoint_blanks.txt",
 ];
 
 #[test]
@@ -188,6 +191,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_jobs.txt", samples::rules_17::state());
     check_checkpoint("checkpoint_reopened.txt", samples::rules_18::state());
     check_checkpoint("checkpoint_archivable.txt", samples::rules_18::state_with_long_result());
+    check_checkpoint("checkpoint_blanks.txt", samples::rules_18::state_with_blanks());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

@@ -21,9 +21,15 @@ use super::stored::{Stored, rules_for};
 const NOW: Stamp = Stamp { now_ms: 1000 };
 
 /// A checkpoint that counts the bytes of the keys and values that it returns.
-struct Counted<'a> {
+pub(crate) struct Counted<'a> {
     parts: &'a BTreeMap<Bytes, Bytes>,
     bytes: Cell<usize>,
+}
+
+impl<'a> Counted<'a> {
+    pub(crate) fn of(shard: &'a Stored) -> Self {
+        Self { parts: &shard.parts, bytes: Cell::new(0) }
+    }
 }
 
 impl StoredParts for Counted<'_> {
@@ -45,16 +51,16 @@ impl StoredParts for Counted<'_> {
 
 /// Keeps every span that it has ever received, from whichever shard.
 #[derive(Default)]
-struct Receiver {
+pub(crate) struct Receiver {
     spans: BTreeMap<Fingerprint, Vec<(Bytes, Bytes)>>,
     reused_count: usize,
 }
 
 impl Receiver {
     /// Checks that an increment gives the parts of a full backup. Returns the bytes that it has read.
-    fn back_up(&mut self, shard: &mut Stored, context: &str) -> usize {
+    pub(crate) fn back_up(&mut self, shard: &mut Stored, context: &str) -> usize {
         let expected: Vec<Item> = shard.export().into_iter().flat_map(Piece::into_items).collect();
-        let stored = Counted { parts: &shard.parts, bytes: Cell::new(0) };
+        let stored = Counted::of(shard);
         let mut exporter =
             IncrementExporter::new(BTreeSet::new(), self.spans.keys().copied().collect());
         let mut found = Vec::new();
@@ -77,7 +83,7 @@ impl Receiver {
 /// A first backup of the shard, with all its spans.
 pub(crate) fn items_of(shard: &mut Stored) -> Vec<Item> {
     shard.reload();
-    let stored = Counted { parts: &shard.parts, bytes: Cell::new(0) };
+    let stored = Counted::of(shard);
     let mut exporter = IncrementExporter::new(BTreeSet::new(), Default::default());
     std::iter::from_fn(|| exporter.read(&stored).unwrap()).flatten().collect()
 }

@@ -49,6 +49,7 @@ mod split;
 mod stored;
 mod strings;
 mod trimmed_ids;
+mod vacuum;
 mod waiting_jobs;
 mod watch;
 mod whole;

@@ -317,6 +317,7 @@ pub(crate) fn queries() -> Vec<Query> {
         lists::queries(),
         rules_15::queries(),
         rules_17::queries(),
+        rules_18::queries(),
     ]
     .concat()
 }

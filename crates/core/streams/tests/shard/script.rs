@@ -3,6 +3,7 @@
 
 mod controls;
 mod deliveries;
+mod erasure;
 mod events;
 mod jobs;
 mod policies;
@@ -149,6 +150,7 @@ impl Words {
                 start: EntryId::MIN,
                 end: EntryId::MAX,
             }),
+            "erase" | "orphans" | "blank" | "forgetreplies" => self.erasure(&name),
             "xstate" | "xtokens" => Request::Query(self.job_query(&name)),
             "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
@@ -685,6 +687,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         }
         Reply::Crons(crons) => format!("needs {}", list(crons, |it| it.expression.clone())),
         Reply::Reasons(all) => list(all, |(id, reason)| format!("{id} {}", text(reason))),
+        Reply::Erased(erased) => erasure::shown(erased),
         Reply::Jobs(found) => list(&found.states, jobs::shown),
         Reply::Holds(holds) => controls::shown_holds(holds),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),

@@ -36,11 +36,12 @@ fn names_password(name: &[u8]) -> bool {
 pub(crate) fn for_audit(spec: &Spec, args: &[Bytes]) -> String {
     let sets_user = spec.name == "SETUSER";
     audit::words(args, |at, word| {
-        // A command, its subcommand and the first argument are never secret.
-        if at <= 2 {
-            return false;
+        // The first argument is a name, unless somebody has forgotten that of a user.
+        if sets_user {
+            at >= 2 && acl::is_secret(word)
+        } else {
+            at > 2 && names_password(&args[at - 1])
         }
-        if sets_user { acl::is_secret(word) } else { names_password(&args[at - 1]) }
     })
 }
 

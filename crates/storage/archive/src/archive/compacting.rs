@@ -62,11 +62,12 @@ impl Archive {
         let now = self.clock.monotonic();
         let is_disk_short = self.is_disk_short();
         let haste = if is_disk_short { SHORT_DISK_HASTE } else { 1 };
+        let retired = self.retired_to_compact(writing, shard);
         let work = self.work(writing, shard);
         let pause = self.options.compact_every / haste;
         let is_time = work.compacted_at.is_none_or(|last| now >= last + pause);
         let has_new_damage = self.shared.damage.take_news(shard);
-        if !(is_time || has_new_damage) || !inventory.has_files(shard) {
+        if !(is_time || has_new_damage || !retired.is_empty()) || !inventory.has_files(shard) {
             return None;
         }
         work.compacted_at = Some(now);
@@ -75,6 +76,7 @@ impl Archive {
         let now_ms = self.clock.wall_ms();
         let mut due =
             inventory.files_of(shard, |usage| is_due(usage, &self.options, is_disk_short, now_ms));
+        due.extend(retired);
         due.extend(self.shared.damage.of(shard).into_keys());
         due.extend(writing.missing.iter().filter(|it| inventory.listing(shard, **it).is_some()));
         let has_work = may_merge || !due.is_empty();

@@ -87,6 +87,44 @@ impl Archive {
         Ok(written?)
     }
 
+    /// Archived parts go to a new file, and the others stay in the wrapped store.
+    pub(super) fn stage_rewritten(
+        &self,
+        shard: ShardId,
+        number: CheckpointNumber,
+        parts: &[Part],
+    ) -> Result<(), Error> {
+        self.check_number(shard, number)?;
+        let mut writing = self.writing.lock();
+        let Some(pinned) = self.pin_checkpoint(shard)? else { return Ok(()) };
+        let staged = writing.staged.entry((shard, number)).or_default();
+        self.check_new(staged, parts)?;
+        let mut for_store = Vec::new();
+        let mut extent: Option<Extent> = None;
+        for part in parts {
+            let (series, at) = self
+                .place_in_series(part)
+                .ok_or(Error::Misuse("only parts of a series are rewritten"))?;
+            if !extent.as_ref().is_some_and(|it| it.series == series && it.live.contains(at)) {
+                extent = pinned.catalogue().extent_of(series, at)?;
+            }
+            if extent.is_none() {
+                staged.in_store.insert(series, at..=at);
+                for_store.push(part.clone());
+                continue;
+            }
+            if staged.open.is_none() {
+                staged.open = Some(self.create_job_file(shard)?);
+            }
+            self.write_stripe(
+                shard,
+                staged,
+                &PutStripe { series, parts: std::slice::from_ref(part) },
+            )?;
+        }
+        self.store.rewrite(shard, number, &for_store)
+    }
+
     pub(super) fn stage_shared(
         &self,
         from: ShardId,

@@ -88,6 +88,8 @@ pub(super) struct Writing {
     pub(super) moving: Option<(ShardId, FileWriter)>,
     /// Files that no checkpoint listed at the start.
     pub(super) strays: BTreeSet<FileId>,
+    /// Files that must keep no garbage.
+    pub(super) retired: BTreeSet<FileId>,
     /// Files that a checkpoint listed at the start, but that were not there.
     pub(super) missing: BTreeSet<FileId>,
     /// Whether archive files may be deleted. False if the directory is opened read-only. Also false after a

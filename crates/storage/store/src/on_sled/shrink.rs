@@ -32,7 +32,7 @@ use super::{ShardState, Sled, Writer, swap};
 use crate::api::{Error, Switch};
 use crate::durable::Synced;
 use crate::limits::{AMPLE_ROOM_PER_STORED, COPY_WAITS_MAX, ROOM_PER_LIVE};
-use crate::shrinking::{Obstacle, ShrinkStep, ShrinkTerms, Shrinking};
+use crate::shrinking::{Demand, Obstacle, ShrinkStep, ShrinkTerms, Shrinking};
 use copy::StoreCopy;
 use shard_copy::CopyError;
 use survey::Survey;
@@ -49,6 +49,10 @@ pub(super) struct Shrinker {
     /// Whether the store's directory was found to be a mount point or a link, which a copy can't replace
     /// ([`Obstacle::Mounted`]).
     is_mounted: bool,
+    /// The latest demand, that of the last copy which has replaced the store, and that of the last old store which is deleted.
+    demanded: Demand,
+    swapped: Demand,
+    met: Demand,
 }
 
 #[derive(Debug, Default)]
@@ -87,6 +91,14 @@ impl Shrinker {
     pub(super) fn forget(&mut self, shard: ShardId) {
         if matches!(&self.phase, Phase::Copying(copy) if copy.has_begun(shard)) {
             self.give_up("a shard was removed meanwhile");
+        }
+    }
+
+    fn note_demand(&mut self, demand: Demand) {
+        if std::mem::replace(&mut self.demanded, demand) < demand
+            && matches!(self.phase, Phase::Copying(_))
+        {
+            self.give_up("it may have bytes that are to be removed");
         }
     }
 
@@ -132,6 +144,7 @@ impl Sled {
         let writer = &mut *writer;
         writer.check()?;
         let sizes = self.sizes(&writer.contents)?;
+        writer.shrinker.note_demand(terms.demand);
         writer.choose_sweep(terms, sizes);
         // An error leaves the default, which deletes the copy.
         let (phase, state) = match std::mem::take(&mut writer.shrinker.phase) {
@@ -146,13 +159,14 @@ impl Sled {
                 if swap::delete_some(&writer.dir)? {
                     (Phase::Deleting, Shrinking::Deleting)
                 } else {
+                    writer.shrinker.met = writer.shrinker.swapped;
                     self.begin_if_needed(writer, terms, sizes)?
                 }
             }
         };
         let is_behind = matches!(&phase, Phase::Copying(copy) if copy.changes_count() > 0);
         writer.shrinker.phase = phase;
-        Ok(ShrinkStep { state, is_behind })
+        Ok(ShrinkStep { state, is_behind, met: writer.shrinker.met })
     }
 
     fn sizes(&self, contents: &Contents) -> Result<Sizes, Error> {
@@ -174,11 +188,16 @@ impl Sled {
         sizes: Sizes,
     ) -> Result<Next, Error> {
         let postponed = |obstacle| Ok((Phase::Idle, Shrinking::Postponed(obstacle)));
+        let is_demanded = writer.shrinker.met < terms.demand;
         // With less room, the space that an early copy frees may be needed to go on.
-        if terms.is_emptying && has_ample_room(terms, sizes) {
+        if terms.is_emptying && has_ample_room(terms, sizes) && !is_demanded {
             return postponed(Obstacle::Emptying);
         }
-        let live_bytes = match writer.shrinker.trigger.need(sizes, terms.slack_bytes) {
+        let need = match writer.shrinker.trigger.need(sizes, terms.slack_bytes) {
+            Need::Nothing if is_demanded => Need::Copy { live_bytes: sizes.stored_bytes },
+            need => need,
+        };
+        let live_bytes = match need {
             Need::Nothing => return Ok((Phase::Idle, Shrinking::Idle)),
             _ if writer.shrinker.is_mounted => return postponed(Obstacle::Mounted),
             _ if !terms.may_begin => return Ok((Phase::Idle, Shrinking::Idle)),
@@ -255,6 +274,7 @@ impl Sled {
         let sizes = self.sizes(&writer.contents)?;
         writer.shrinker.trigger.copied(sizes);
         writer.shrinker.emptying_from = None;
+        writer.shrinker.swapped = writer.shrinker.demanded;
         tracing::info!(sizes.file_bytes, "the store has moved into a smaller file");
         Ok((Phase::Closing(old_file, old_contents.into_readers()), Shrinking::Deleting))
     }

@@ -2,18 +2,16 @@
 //! to a minority of the nodes, except for archives, which all may lose for a while.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use base::{Disk, Entropy, NodeId, ShardId};
+use base::{Entropy, NodeId, ShardId};
 use shard_api::{ClusterView, ShardStatus};
 
-use super::archive::{self, ARCHIVE_DIR, Harm};
+use super::archive::{self, Harm};
+use super::files::data_files;
 use super::{Faults, Kind, Recovery};
 use crate::cluster::Cluster;
-
-/// The data directory of every node.
-const DATA_DIR: &str = "/data";
 
 /// Time between damaging a node and checking it, and between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
@@ -226,21 +224,4 @@ fn choose_damage(cluster: &Cluster, kind: Kind, one: NodeId) -> Option<(Plan, St
     let offset = cluster.one_of(&written)?;
     let what = format!("a bit of {} at byte {offset}", path.display());
     Some((Plan::Flip { path, offset, byte: bytes[offset] }, what))
-}
-
-/// All files of a node except its store and its archive, which have faults of their own.
-fn data_files(disk: &impl Disk) -> Vec<PathBuf> {
-    let mut dirs = vec![PathBuf::from(DATA_DIR)];
-    let mut data_files = Vec::new();
-    while let Some(dir) = dirs.pop() {
-        for name in disk.list(&dir).unwrap_or_default() {
-            let path = Path::new(&dir).join(name);
-            match disk.list(&path) {
-                Ok(_) if path == Path::new(ARCHIVE_DIR) => {}
-                Ok(_) => dirs.push(path),
-                Err(_) => data_files.push(path),
-            }
-        }
-    }
-    data_files
 }

@@ -58,7 +58,7 @@ kinds! {
     MoveNode "move-node"
     Split "split"
     Promote "promote"
-    Switch "switch"
+    Switch "switch" Vacuum "vacuum"
 }
 
 impl Kind {

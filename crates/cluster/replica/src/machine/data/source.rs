@@ -12,13 +12,13 @@ use streams::{Block, IndexPage, Need};
 
 use crate::cache::Cache;
 use crate::machine::Broken;
-use crate::parts::stored_parts;
+use crate::parts::{Pinned, stored_parts};
 
 /// Approximate memory that a cached value uses beside its bytes.
 const OVERHEAD_BYTES: usize = 192;
 
 /// The cache for the blocks, index pages and scheduled entries of all shards of a node. The key of
-/// each always names the same value. The key of an evicted stream doesn't, so evicted streams are
+/// each always names the same value, apart from the deleted entries of a block. The key of an evicted stream doesn't, so evicted streams are
 /// never cached.
 pub type BlockCache = Cache<Need, Fetched>;
 
@@ -78,6 +78,17 @@ impl Source {
             Need::Page(key) => self.page(key),
             Need::Timetable(key) => self.timetable_part(key),
             Need::Stream(number) => self.stream(number),
+        }
+    }
+
+    /// Whether a peer's copy of a part has all entries that are live in the store's checkpoint. The state in memory can't tell: it
+    /// may have deleted more, and a restart replays the log from the checkpoint.
+    pub(super) fn has_live_entries(&self, key: &[u8], value: &Bytes) -> Result<bool, Broken> {
+        let Some(pin) = self.store.pin(self.shard)? else { return Ok(false) };
+        match streams::has_live_entries(&Pinned(&*pin), key, value) {
+            // The page of the index is lost, too, and has to be repaired first.
+            Err(Broken::Store(store::Error::ArchiveDamaged { .. })) => Ok(false),
+            checked => checked,
         }
     }
 

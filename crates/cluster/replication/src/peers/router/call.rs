@@ -73,9 +73,11 @@ pub enum Method {
     Subscribers,
     /// Asks a replica for a reply that was withheld.
     Collect,
+    /// Asks a node how far it is with a vacuum, or gives it its turn.
+    Vacuum,
 }
 
-const METHODS: [Method; 28] = [
+const METHODS: [Method; 29] = [
     Method::Vote,
     Method::PreVote,
     Method::Transfer,
@@ -104,6 +106,7 @@ const METHODS: [Method; 28] = [
     Method::Lineage,
     Method::Subscribers,
     Method::Collect,
+    Method::Vacuum,
 ];
 
 impl Method {
@@ -141,6 +144,7 @@ impl Method {
             | Method::Position
             | Method::Subscribers
             | Method::Collect
+            | Method::Vacuum
             | Method::History
             | Method::Lineage
             | Method::Probe => Lane::Urgent,

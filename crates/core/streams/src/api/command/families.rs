@@ -1,6 +1,6 @@
 //! The families of commands. Each has a file in `table` with a row for each of its commands.
 
-use base::EntryId;
+use base::{EntryId, NodeId};
 use bytes::Bytes;
 
 use crate::api::collection::{Change, StoreRange};
@@ -8,6 +8,8 @@ use crate::api::command::{AutoClaim, Claim, GroupStart, Nack, References, Trim};
 use crate::api::controls::Pause;
 use crate::api::defaults::Defaults;
 use crate::api::delivery::{Action, Fetch, Token};
+use crate::api::erasure::Erasure;
+use crate::api::id::StreamNumber;
 use crate::api::jobs::JobResult;
 use crate::api::key::{ExpireCondition, ExpireTime};
 use crate::api::list::MoveItem;
@@ -63,6 +65,8 @@ pub enum StreamCommand {
     ExpireIds { key: Bytes },
     /// Removes outcomes of jobs that have expired, or whose groups no longer keep any. The leader proposes it.
     ExpireOutcomes { key: Bytes },
+    /// One step of an erasure.
+    Erase(Erasure),
 }
 
 /// The commands that manage groups, their consumers and their policies.
@@ -185,6 +189,11 @@ pub enum ShardCommand {
     /// An operator's request: removes blocks that every replica has lost, without reading them. The
     /// reply is the number of entries in those blocks.
     WriteOff(Vec<LostBlocks>),
+    /// A step of a vacuum: overwrites the deleted entries in the open blocks of these streams, at most
+    /// [`BLANKED_STREAMS_MAX`](crate::api::limits::BLANKED_STREAMS_MAX).
+    BlankOpenBlocks(Vec<StreamNumber>),
+    /// A step of a vacuum: forgets the replies that are kept for nodes which have left the cluster.
+    ForgetReplies { gone: Vec<NodeId> },
     /// An operator's request: sets a shard clock that is far ahead back to the leader's time, which the
     /// command's `Stamp` holds. The reply is the difference in milliseconds, or 0.
     LowerClock,

@@ -69,6 +69,12 @@ impl Query {
             Self::Blocker { key, group, .. } => {
                 reads(Feature::Quotas, One(key), Little).with(group)
             }
+            Self::Erasure(erasure) => reads(Feature::Erasure, One(&erasure.key), Descriptions)
+                .with(&erasure.from_group)
+                .with_list(&erasure.ids),
+            Self::OrphanedResults { key, from } => {
+                reads(Feature::Erasure, One(key), Descriptions).with(&from.group)
+            }
             Self::Reasons { key, group, .. } => {
                 reads(Feature::Reasons, One(key), Descriptions).with(group)
             }

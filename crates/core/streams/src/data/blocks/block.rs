@@ -1,13 +1,18 @@
 //! Blocks: the unit in which entries are stored, cached, trimmed with `~` and counted by XINFO. A
-//! sealed block never changes; the stream's index records which of its entries were deleted.
+//! sealed block's live entries never change; the stream's index records which of its entries were deleted.
 //!
 //! ```text
-//! block:  version 1 u8 | entries u16 | base ms u64 | base seq u64 | last ms u64 | last seq u64
+//! block:  version u8 | entries u16 | base ms u64 | base seq u64 | last ms u64 | last seq u64
 //!         | entry ...                                               (fixed numbers little-endian)
 //! entry:  length of the rest | ms − base's | seq (− base's where ms is base's) | texts count
 //!         | length, bytes of each text: name, value, name, value    (numbers LEB128)
 //! ```
 //! `base` is the id of the first entry that the block ever had.
+//!
+//! A *blank* entry has zeros in place of its count and its texts. The version is a [`Form`]. A block that was blanked
+//! after it was sealed ends with two more numbers: its checksum when it was sealed, and that of all bytes before the last.
+
+mod blank;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -71,7 +76,24 @@ impl Blocks for NoBlocks {
     }
 }
 
-const VERSION: u8 = 1;
+/// The version of a block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Form {
+    Whole = 1,
+    /// Entries were blanked while the block was open, by a command. The block is the same on all replicas.
+    WithBlanks = 2,
+    /// Entries were blanked after the block was sealed, which each node does by itself.
+    Blanked = 3,
+}
+
+impl Form {
+    fn of(version: u8) -> Option<Self> {
+        [Self::Whole, Self::WithBlanks, Self::Blanked].into_iter().find(|it| *it as u8 == version)
+    }
+}
+
+/// The size of the two checksums at the end of a blanked block.
+const TRAILER_BYTES: usize = 16;
 
 /// The size of the header, which precedes the first entry.
 const HEADER_BYTES: usize = 35;
@@ -96,6 +118,8 @@ enum Damage {
     Texts,
     #[error("entries")]
     Entries,
+    #[error("checksum")]
+    Checksum,
 }
 
 /// A sealed block.
@@ -123,8 +147,13 @@ impl Block {
     fn read(bytes: &Bytes) -> Result<Self, Damage> {
         let header = Fields::new(bytes, Damage::TooShort).take(HEADER_BYTES)?;
         let mut header = Fields::new(header, Damage::TooShort);
-        if header.u8()? != VERSION {
-            return Err(Damage::Version);
+        if Form::of(header.u8()?).ok_or(Damage::Version)? == Form::Blanked {
+            let split =
+                bytes.split_last_chunk().filter(|_| bytes.len() > HEADER_BYTES + TRAILER_BYTES);
+            let (summed, sum) = split.ok_or(Damage::TooShort)?;
+            if xxh3_64(summed) != u64::from_le_bytes(*sum) {
+                return Err(Damage::Checksum);
+            }
         }
         let block = Self {
             bytes: bytes.clone(),
@@ -150,12 +179,17 @@ impl Block {
             if previous.is_none() && entry.id != self.base {
                 return Err(Damage::FirstId);
             }
-            if !texts_are_whole(entry.texts, entry.texts_count) {
+            let is_valid = if entry.is_blank() {
+                Self::has_blanks(&self.bytes)
+            } else {
+                texts_are_whole(entry.texts, entry.texts_count)
+            };
+            if !is_valid {
                 return Err(Damage::Texts);
             }
             previous = Some(entry.id);
         }
-        let whole = entries.at == self.bytes.len() && entries.position == self.entries;
+        let whole = entries.at == self.content().len() && entries.position == self.entries;
         if whole && previous == Some(self.last) { Ok(()) } else { Err(Damage::Entries) }
     }
 
@@ -169,13 +203,20 @@ impl Block {
         usize::from(self.entries)
     }
 
-    /// A checksum of the encoded block.
+    /// The header and the entries. Their size is that of the block when it was sealed.
+    pub(crate) fn content(&self) -> &[u8] {
+        let trailer_bytes = if Self::is_blanked(&self.bytes) { TRAILER_BYTES } else { 0 };
+        &self.bytes[..self.bytes.len() - trailer_bytes]
+    }
+
+    /// A checksum of the block as it was sealed.
     pub(crate) fn checksum(&self) -> u64 {
-        xxh3_64(&self.bytes)
+        let original = self.bytes[self.content().len()..].first_chunk();
+        original.map_or_else(|| xxh3_64(&self.bytes), |sum| u64::from_le_bytes(*sum))
     }
 
     pub(crate) fn entries(&self) -> Entries<'_> {
-        let bytes = &self.bytes;
+        let bytes = self.content();
         let sealed = Some(&self.bytes);
         Entries { bytes, sealed, at: HEADER_BYTES, base: self.base, position: 0 }
     }
@@ -194,9 +235,16 @@ pub(crate) struct RawEntry<'a> {
 }
 
 impl RawEntry<'_> {
+    /// Whether the entry's fields were overwritten, after it was deleted.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.texts_count == 0 && !self.texts.is_empty()
+    }
+
     /// The entry's field names and values: a slice of a sealed block, or a copy from an open one.
     pub(crate) fn texts(&self) -> Texts {
         let encoded = match self.sealed {
+            // Only a forged backup has a live entry that is blank.
+            _ if self.is_blank() => Bytes::new(),
             Some(block) => block.slice_ref(self.texts),
             None => Bytes::copy_from_slice(self.texts),
         };
@@ -333,17 +381,15 @@ impl OpenBlock {
         let room = (last_bytes + last_bytes / 64).clamp(HEADER_BYTES, ROOM_BYTES_MAX);
         let mut buffer = Vec::with_capacity(room);
         buffer.resize(HEADER_BYTES, 0);
+        buffer[0] = Form::Whole as u8;
         Self { buffer, entries: 0, base, last: base }
     }
 
     /// Reopens a block, to append to it again.
     pub(crate) fn reopen(block: &Block) -> Self {
-        Self {
-            buffer: block.bytes.to_vec(),
-            entries: block.entries,
-            base: block.base,
-            last: block.last,
-        }
+        let mut buffer = block.content().to_vec();
+        buffer[0] = buffer[0].min(Form::WithBlanks as u8);
+        Self { buffer, entries: block.entries, base: block.base, last: block.last }
     }
 
     /// Appends an entry. Its id must be above the last one.
@@ -425,7 +471,6 @@ impl OpenBlock {
 
     fn write_header(&mut self) {
         let header = &mut self.buffer[..HEADER_BYTES];
-        header[0] = VERSION;
         header[1..3].copy_from_slice(&self.entries.to_le_bytes());
         header[3..11].copy_from_slice(&self.base.ms.to_le_bytes());
         header[11..19].copy_from_slice(&self.base.seq.to_le_bytes());

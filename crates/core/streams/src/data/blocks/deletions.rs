@@ -1,4 +1,4 @@
-//! Marks deleted entries. A block is never written again, so their bytes stay in it.
+//! Marks deleted entries. Their bytes stay in their block until a vacuum blanks them.
 
 use base::EntryId;
 

@@ -56,7 +56,7 @@ impl IndexEntry {
     pub(crate) fn of_block(number: BlockNumber, block: &Block) -> Self {
         let (base, last) = block.ids();
         let entries = u16::try_from(block.entries_count()).expect("a block has few entries");
-        let bytes = u32::try_from(block.bytes().len()).unwrap_or(u32::MAX);
+        let bytes = u32::try_from(block.content().len()).unwrap_or(u32::MAX);
         let checksum = block.checksum();
         let meta = BlockMeta { number, last, checksum, bytes, entries, live: entries };
         Self { base, meta, deletions: None }
@@ -66,6 +66,11 @@ impl IndexEntry {
     pub(crate) fn without_deletions(self) -> Self {
         let meta = BlockMeta { live: self.meta.entries, ..self.meta };
         Self { base: self.base, meta, deletions: None }
+    }
+
+    /// Bit n is set if the entry at position n is deleted.
+    pub(crate) fn deleted_positions(&self) -> u128 {
+        self.deletions.map_or(0, |deletions| deletions.bits)
     }
 
     /// The id of the block's first entry that is not deleted.

@@ -63,6 +63,11 @@ impl Tail {
         fields.encoded_bytes() as u64 >= bytes_min && fields.text_bytes() as u64 >= bytes_min
     }
 
+    /// Blanks the deleted entries. Returns whether any was not blank yet.
+    pub(crate) fn blank(&mut self) -> bool {
+        self.deletions.is_some_and(|deletions| self.open.blank(deletions.bits))
+    }
+
     pub(in crate::data) fn push(&mut self, id: EntryId, fields: &Texts<impl AsRef<[u8]>>) {
         let same = self.open.has_names(fields);
         let bytes = listpack::entry_bytes(fields, same, self.open.base(), id);

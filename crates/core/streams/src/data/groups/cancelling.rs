@@ -38,19 +38,30 @@ impl Group {
         id: EntryId,
         is_ahead: bool,
     ) -> Result<Remembered, Refusal> {
+        let remembered = self.to_remember(rules, now_ms, id, is_ahead);
+        let has_most_runs =
+            self.cancelled.as_ref().is_some_and(|it| it.runs.len() >= CANCELLED_RUNNING_MAX);
+        if is_ahead && !self.may_exclude() || remembered.run.is_some() && has_most_runs {
+            return Err(Refusal::TooManyCancelled);
+        }
+        Ok(remembered)
+    }
+
+    /// What the group must remember to cancel an open job, whether or not it has room for that.
+    pub(crate) fn to_remember(
+        &self,
+        rules: Rules,
+        now_ms: u64,
+        id: EntryId,
+        is_ahead: bool,
+    ) -> Remembered {
         let keeps_order = self.meta.policy.as_ref().is_some_and(|it| it.keeps_order());
         let run = self.pending.get(&id).copied().filter(|pending| {
             keeps_order
                 && self.key_in_order(id).is_some()
                 && self.is_running(rules, now_ms, id, pending)
         });
-        if is_ahead && !self.may_exclude()
-            || run.is_some()
-                && self.cancelled.as_ref().is_some_and(|it| it.runs.len() >= CANCELLED_RUNNING_MAX)
-        {
-            return Err(Refusal::TooManyCancelled);
-        }
-        Ok(Remembered { run, is_ahead })
+        Remembered { run, is_ahead }
     }
 
     /// Takes a cancelled job out of the group.

@@ -56,7 +56,7 @@ impl Group {
         reasons.texts.insert(id, reason.clone());
     }
 
-    pub(super) fn drop_reason(&mut self, id: EntryId) {
+    pub(crate) fn drop_reason(&mut self, id: EntryId) {
         if let Some(reasons) = &mut self.reasons {
             reasons.remove(id);
         }

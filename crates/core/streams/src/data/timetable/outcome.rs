@@ -126,6 +126,11 @@ impl Record {
         }
     }
 
+    /// Whether the outcome has a result or a reason.
+    pub(crate) fn has_text(&self) -> bool {
+        !matches!(&self.text, Text::Inline(text) if text.is_empty())
+    }
+
     /// Fetches a long text.
     pub(super) fn end(&self, parts: &Parts, blocks: &dyn Blocks) -> Result<End, Fault> {
         let text = match &self.text {

@@ -207,7 +207,45 @@ impl Outcomes {
         number: ListNumber,
         id: EntryId,
     ) -> Option<PartRef> {
-        self.lists.get(&number)?.record(parts, blocks, number, id).ok()??.part()
+        self.record(parts, blocks, number, id).ok()??.part()
+    }
+
+    /// The outcome of a job, even if it has expired.
+    pub(crate) fn record(
+        &self,
+        parts: &Parts,
+        blocks: &dyn Blocks,
+        number: ListNumber,
+        id: EntryId,
+    ) -> Result<Option<Record>, Fault> {
+        self.lists.get(&number).map_or(Ok(None), |list| list.record(parts, blocks, number, id))
+    }
+
+    /// The first `count` outcomes of a list from a job on, expired ones included.
+    pub(crate) fn records_from(
+        &self,
+        parts: &Parts,
+        blocks: &dyn Blocks,
+        number: ListNumber,
+        first: EntryId,
+        count: usize,
+    ) -> Result<Vec<Record>, Fault> {
+        let first = job_key(number, first);
+        let first = first.as_flattened();
+        let mut records = Vec::new();
+        let mut pages =
+            self.lists.get(&number).into_iter().flat_map(|list| list.by_job.pages_from(first));
+        while records.len() < count
+            && let Some(summary) = pages.next()
+        {
+            let page = parts.get(blocks, summary.part)?;
+            for item in
+                page::items(&page).filter(|item| item.key >= first).take(count - records.len())
+            {
+                records.push(Record::decode(item.key, page.slice_ref(item.value))?);
+            }
+        }
+        Ok(records)
     }
 
     /// How and when a job has last ended, unless that outcome has expired.

@@ -144,7 +144,7 @@ impl Contents {
 
     fn add_sealed(&mut self, entry: IndexEntry) {
         let checksum = Some(entry.meta.checksum);
-        let deleted = entry.deletions.map_or(0, |it| it.bits);
+        let deleted = entry.deleted_positions();
         let state = BlockState { checksum, live_count: entry.meta.live, deleted };
         self.add_block(entry.base, entry.first(), state);
     }

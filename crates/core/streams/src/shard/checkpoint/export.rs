@@ -15,6 +15,7 @@ use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::limits::PIECE_BYTES;
 use crate::api::restore::Piece;
+use crate::data::blocks::block::Block;
 use crate::data::part_key::{PartKey, TimetablePart, stream_prefix};
 use crate::data::timetable::parts::FIRST_ARCHIVABLE;
 use crate::data::timetable::record;
@@ -143,6 +144,10 @@ pub(super) fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
             Ok(record) => record.collection().map_or(Feature::Restore, |it| it.of_type.feature()),
             Err(_) => Feature::Restore,
         },
+        PartKey::Block(_) if Block::has_blanks(value) => Feature::Erasure,
+        PartKey::Tail(_) if values::read_tail(value).is_ok_and(|it| it.open.has_blanks()) => {
+            Feature::Erasure
+        }
         PartKey::Session(_)
         | PartKey::Block(_)
         | PartKey::IndexChunk(..)

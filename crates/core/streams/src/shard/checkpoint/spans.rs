@@ -5,10 +5,11 @@
 //! |---|---|
 //! | all 256 blocks of a page | 1, number of the page, size of its blocks, its hash |
 //! | a page of the index | 2, and the same three numbers |
-//! | some blocks of a page | 3, and for each its number and the hash of its entry without deletions |
+//! | some blocks of a page | 3, and for each its number and the hash of its entry |
 //!
-//! An entry of the index has the checksum, the ids and the size of its block. Equal fingerprints
-//! therefore mean equal parts, whatever happened to the stream and whichever cluster has it.
+//! An entry of the index has the checksum, the ids, the size and the deletions of its block. Equal fingerprints
+//! therefore mean equal live entries, whatever happened to the stream, whichever cluster has it, and whatever a vacuum
+//! has blanked.
 
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -51,17 +52,11 @@ pub(super) struct Sealed {
     pub(super) number: BlockNumber,
     bytes: u64,
     hash: u64,
-    hash_without_deletions: u64,
 }
 
 impl From<IndexEntry> for Sealed {
     fn from(entry: IndexEntry) -> Self {
-        Self {
-            number: entry.meta.number,
-            bytes: entry.meta.bytes.into(),
-            hash: entry.hash(),
-            hash_without_deletions: entry.without_deletions().hash(),
-        }
+        Self { number: entry.meta.number, bytes: entry.meta.bytes.into(), hash: entry.hash() }
     }
 }
 
@@ -146,7 +141,7 @@ fn new_count(blocks: &[Sealed], known: &Known) -> usize {
 }
 
 fn fingerprint_of(blocks: &[Sealed]) -> Fingerprint {
-    let numbers = blocks.iter().flat_map(|block| [block.number.0, block.hash_without_deletions]);
+    let numbers = blocks.iter().flat_map(|block| [block.number.0, block.hash]);
     fingerprint(std::iter::once(SOME_BLOCKS).chain(numbers))
 }
 

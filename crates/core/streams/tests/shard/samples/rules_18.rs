@@ -1,11 +1,14 @@
 //! Samples of what format 18 adds.
 
 use base::{EntryId, NodeId};
+use bytes::Bytes;
 use streams::CommandRun;
 use streams::ContentHash;
 use streams::command::{Command, Stamp};
+use streams::erasure::{Erasable, Erased, Erasure, ResultsPosition};
 use streams::error::Refusal;
 use streams::jobs::{JobState, JobStates};
+use streams::query::Query;
 use streams::reply::Reply;
 use streams::restriction::Restriction;
 use streams::{Batch, Rules, State};
@@ -33,10 +36,35 @@ pub(super) fn commands() -> Vec<Command> {
         producer.former_id = has(16).then(|| b"all"[..].into());
         all.extend(super::rules_15::in_each_form(add));
     }
+    let erasures = [
+        "erase s entries from g 1-2",
+        "erase s results 3",
+        "erase s scheduled 4",
+        "blank 5",
+        "forgetreplies 6",
+    ];
+    all.extend(erasures.map(command));
     all
 }
 
-pub(super) fn replies<E>() -> [Reply<E>; 7] {
+pub(super) fn queries() -> Vec<Query> {
+    let key = || Bytes::from("s");
+    vec![
+        Query::Erasure(Erasure {
+            key: key(),
+            of: Erasable::Entries,
+            ids: vec![EntryId::new(1, 2)],
+            from_group: "g".into(),
+        }),
+        Query::OrphanedResults { key: key(), from: position() },
+    ]
+}
+
+fn position() -> ResultsPosition {
+    ResultsPosition { group: "g".into(), id: EntryId::new(3, 4) }
+}
+
+pub(super) fn replies<E>() -> [Reply<E>; 8] {
     let snoozed = JobState::Snoozed { deliveries: 2, due_in_ms: 30, reason: "later".into() };
     [
         Reply::Jobs(JobStates { states: vec![snoozed], keeps_outcomes: false }),
@@ -46,6 +74,10 @@ pub(super) fn replies<E>() -> [Reply<E>; 7] {
         Reply::Refused(Refusal::RedriveTooLarge),
         Reply::Refused(Refusal::DeletionTooWide),
         Reply::Refused(Refusal::TooMuchWork),
+        Reply::Erased(
+            Erased { ids: vec![EntryId::new(1, 2)], results_count: 5, next: Some(position()) }
+                .into(),
+        ),
     ]
 }
 
@@ -63,9 +95,7 @@ pub(crate) fn state() -> State {
         "xdel s 1-1",
         "xredrive {s}:dead addmissing 1-0",
     ];
-    let mut shard = Stored::under(Rules::V18);
-    lines.iter().for_each(|line| drop(shard.apply(Stamp { now_ms: 1 }, &command(line))));
-    shard.state
+    state_after(&lines)
 }
 
 pub(super) fn batch() -> Batch {
@@ -82,10 +112,29 @@ pub(super) fn batch_with_restriction() -> Batch {
     Batch { runs: vec![run], ..batch() }
 }
 
-pub(crate) fn state_with_long_result() -> State {
-    let complete = format!("xcomplete s g 1 {}", "r".repeat(101));
-    let lines = ["ensure s g 0 keepoutcomes 1000", "xadd s 1 k a", "fetch s g ann 1", &complete];
+/// Has a blanked block, and an open one with a blank entry.
+pub(crate) fn state_with_blanks() -> State {
+    let lines = [
+        "set 1 entries 2",
+        "xadd s 1 k a",
+        "xadd s 2 k b",
+        "xadd s 3 k c",
+        "xadd s 4 k d",
+        "xdel s 1 3",
+        "copy s t",
+        "del s",
+    ];
+    state_after(&lines)
+}
+
+fn state_after(lines: &[&str]) -> State {
     let mut shard = Stored::under(Rules::V18);
     lines.iter().for_each(|line| drop(shard.apply(Stamp { now_ms: 1 }, &command(line))));
     shard.state
+}
+
+pub(crate) fn state_with_long_result() -> State {
+    let complete = format!("xcomplete s g 1 {}", "r".repeat(101));
+    let lines = ["ensure s g 0 keepoutcomes 1000", "xadd s 1 k a", "fetch s g ann 1", &complete];
+    state_after(&lines)
 }

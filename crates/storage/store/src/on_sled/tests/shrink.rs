@@ -11,8 +11,13 @@ const MIB: u64 = 1 << 20;
 const VALUE_BYTES: u64 = 32 << 10;
 
 /// Any waste is worth a copy.
-pub(super) const EAGER: ShrinkTerms =
-    ShrinkTerms { slack_bytes: 0, room_bytes: u64::MAX, is_emptying: false, may_begin: true };
+pub(super) const EAGER: ShrinkTerms = ShrinkTerms {
+    slack_bytes: 0,
+    room_bytes: u64::MAX,
+    is_emptying: false,
+    may_begin: true,
+    demand: crate::Demand(0),
+};
 
 /// An empty store has up to two segments.
 const TERMS: ShrinkTerms = ShrinkTerms { slack_bytes: 2 * MIB, ..EAGER };

@@ -3,7 +3,7 @@
 use base::Feature;
 
 use crate::api::command::ShardCommand;
-use crate::api::command::costs::{Adds, Returns, Visits};
+use crate::api::command::costs::{Adds, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Routing, changes};
 use crate::api::named_keys::Keys;
 
@@ -29,6 +29,13 @@ impl ShardCommand {
             Self::WriteOff(all) => changes(Feature::WriteOffs, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::AllKeys)
                 .with_bytes(size_of_val(&all[..])),
+            Self::BlankOpenBlocks(streams) => changes(Feature::Erasure, Keys::None)
+                .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
+                .with_bytes(size_of_val(&streams[..]))
+                .working(Work::Named(streams.len())),
+            Self::ForgetReplies { gone } => changes(Feature::Erasure, Keys::None)
+                .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
+                .with_bytes(size_of_val(&gone[..])),
             Self::LowerClock | Self::ClampTimes => changes(Feature::RulesV13, Keys::None).costing(
                 Returns::Little,
                 Adds::Nothing,

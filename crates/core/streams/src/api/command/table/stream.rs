@@ -5,7 +5,8 @@ use base::Feature;
 use crate::api::command::StreamCommand;
 use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, changes};
-use crate::api::limits::EXPIRED_OUTCOMES_MAX;
+use crate::api::erasure::{Erasable, Erasure};
+use crate::api::limits::{ERASED_JOBS_MAX, EXPIRED_OUTCOMES_MAX};
 use crate::api::named_keys::Keys::One;
 
 impl StreamCommand {
@@ -39,6 +40,15 @@ impl StreamCommand {
             Self::ExpireOutcomes { key } => changes(Feature::Jobs, One(key))
                 .costing(Returns::Little, Adds::Pages(EXPIRED_OUTCOMES_MAX), Visits::Nothing)
                 .working(Work::InReply),
+            Self::Erase(Erasure { key, of, ids, from_group }) => {
+                let entries = if *of == Erasable::Scheduled { &[] } else { &ids[..] };
+                changes(Feature::Erasure, One(key))
+                    .costing(Returns::Little, Adds::Pages(2 * ERASED_JOBS_MAX), Visits::Nothing)
+                    .with(from_group)
+                    .changing(ids)
+                    .deleting(entries)
+                    .reading(Reads::Entries(entries))
+            }
             Self::ExpireIds { key } => changes(Feature::RulesV15, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .working(Work::InReply),

@@ -1,0 +1,90 @@
+//! Decides what an erasure selects. No I/O.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use base::EntryId;
+use bytes::Bytes;
+use streams::{DeadLetterMetadata, Texts};
+
+use crate::failure::CallFailure;
+use crate::search::{Conditions, Selection};
+
+/// The entries of one stream that a client wants erased.
+#[derive(Debug)]
+pub enum Wanted {
+    Ids(BTreeSet<EntryId>),
+    Matching { ids: RangeInclusive<EntryId>, conditions: Conditions },
+}
+
+impl Wanted {
+    /// Refuses a selection without any condition, since a slip would then erase a whole stream.
+    pub fn new(
+        ids: BTreeSet<EntryId>,
+        (start, end): (Option<EntryId>, Option<EntryId>),
+        selection: Selection<'_>,
+    ) -> Result<Self, CallFailure> {
+        let conditions = Conditions::of(selection);
+        // No entry has the id 0-0, so a range that begins after it leaves out none.
+        let leaves_out_any =
+            start > EntryId::MIN.next() || end.is_some_and(|end| end < EntryId::MAX);
+        let is_selection = leaves_out_any || !conditions.is_empty();
+        match (ids.is_empty(), is_selection) {
+            (true, true) => Ok(Self::Matching {
+                ids: start.unwrap_or(EntryId::MIN)..=end.unwrap_or(EntryId::MAX),
+                conditions,
+            }),
+            (false, false) => Ok(Self::Ids(ids)),
+            (false, true) => Err(CallFailure::invalid(
+                "TWO_SELECTIONS",
+                "an erasure takes either ids or a selection",
+            )),
+            (true, false) => Err(CallFailure::invalid(
+                "EMPTY_SELECTION",
+                "an erasure needs ids, a field, a text or a range; to remove everything, delete the stream",
+            )),
+        }
+    }
+
+    /// The ids among which the wanted entries are.
+    pub(super) fn range(&self) -> RangeInclusive<EntryId> {
+        match self {
+            Self::Ids(ids) => {
+                ids.first().copied().unwrap_or(EntryId::MAX)
+                    ..=ids.last().copied().unwrap_or(EntryId::MIN)
+            }
+            Self::Matching { ids, .. } => ids.clone(),
+        }
+    }
+
+    /// Whether the entry with this id may be wanted.
+    pub(super) fn covers(&self, id: EntryId) -> bool {
+        match self {
+            Self::Ids(ids) => ids.contains(&id),
+            Self::Matching { ids, .. } => ids.contains(&id),
+        }
+    }
+
+    /// The conditions on fields; `None` if ids alone decide.
+    pub(super) fn conditions(&self) -> Option<&Conditions> {
+        match self {
+            Self::Ids(_) => None,
+            Self::Matching { conditions, .. } => Some(conditions).filter(|it| !it.is_empty()),
+        }
+    }
+
+    pub(super) fn has_entry(&self, id: EntryId, fields: &Texts) -> bool {
+        self.covers(id) && self.conditions().is_none_or(|it| it.are_met_by(fields))
+    }
+
+    /// Whether an entry is a dead letter of a wanted entry of `stream`. Its metadata matches no condition.
+    pub(super) fn has_letter(&self, stream: &Bytes, fields: &Texts) -> bool {
+        DeadLetterMetadata::of(fields)
+            .is_some_and(|it| it.stream == stream && self.has_entry(it.id, &it.fields))
+    }
+
+    /// The conditions that select scheduled entries. Those have no id yet, and lie beyond the end of any range.
+    pub(super) fn for_scheduled(&self) -> Option<&Conditions> {
+        self.conditions().filter(|_| *self.range().end() == EntryId::MAX)
+    }
+}
