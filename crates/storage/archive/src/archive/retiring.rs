@@ -21,9 +21,14 @@ pub struct RetiredFiles {
 }
 
 impl Archive {
-    /// Retires all files that exist, also those that are being written.
+    /// Retires all files that exist, also those that are being written. One that somebody has put there since the start is a stray.
     pub fn retire_files(&self) -> Result<(), Error> {
-        self.writing.lock().retired = self.shared.files.list()?;
+        let mut writing = self.writing.lock();
+        let files = self.shared.files.list()?;
+        writing
+            .strays
+            .extend(files.iter().filter(|file| self.shared.inventory.facts(**file).is_none()));
+        writing.retired = files;
         Ok(())
     }
 

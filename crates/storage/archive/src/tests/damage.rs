@@ -163,6 +163,22 @@ fn strays_stay_while_a_listed_file_is_missing() {
 }
 
 #[test]
+fn a_vacuum_deletes_a_file_that_was_put_back_after_its_repair() {
+    let (machine, archive, parts) = archived(10);
+    let file = machine.files().remove(0);
+    let aside = Path::new("/aside");
+    machine.disk.rename(&file, aside).unwrap();
+    drop(archive);
+    let archive = machine.open();
+    archive.allow_deleting_strays();
+    repair(&machine, &archive, &parts);
+    machine.disk.rename(aside, &file).unwrap();
+    archive.retire_files().unwrap();
+    machine.run_for(&archive, 5);
+    assert!(!machine.disk.exists(&file) && archive.retired_files().unwrap().count == 0);
+}
+
+#[test]
 fn an_archive_that_is_only_read_deletes_nothing() {
     let (machine, _, parts) = archived(10);
     let below = Arc::new(machine.below.clone());
