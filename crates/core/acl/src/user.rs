@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 use subtle::{Choice, ConstantTimeEq};
 
 use crate::command::Command;
-use crate::request::{Denial, Object, Request};
+use crate::request::{Denial, Object, Permission, Request};
 use crate::rule::{AcceptsOther, InvalidRule, RuleError, join_selectors, shown};
 use crate::selector::Selector;
 
@@ -196,6 +196,14 @@ impl User {
     /// Whether any selector allows a key or channel, with whichever command.
     pub fn allows(&self, object: Object<'_>) -> bool {
         self.selectors().any(|selector| selector.allows(object))
+    }
+
+    /// The least key from `from` on that may match one of the user's patterns, in byte order. A list need not look at the
+    /// keys before it.
+    pub fn first_key_from<'a>(&'a self, from: &'a [u8]) -> Option<&'a [u8]> {
+        let patterns = self.selectors().flat_map(|it| it.key_patterns(Permission::ANY));
+        let beginnings = patterns.filter_map(|it| it.split(|byte| b"*?[\\".contains(byte)).next());
+        beginnings.filter(|it| *it > from || from.starts_with(it)).map(|it| it.max(from)).min()
     }
 
     /// Whether the user's rules name any key or channel.

@@ -188,6 +188,8 @@ pub enum Feature {
     FreedKeys,
     /// Commands erase entries with all that groups keep of them, and blocks can have blank entries.
     Erasure,
+    /// A query tells what other limits would remove from a stream.
+    Forecasts,
 }
 
 impl Feature {
@@ -279,7 +281,8 @@ impl Feature {
             | Self::NoProtect
             | Self::ComparedRequests
             | Self::FreedKeys
-            | Self::Erasure => const { Format::supported(18) },
+            | Self::Erasure
+            | Self::Forecasts => const { Format::supported(18) },
         }
     }
 }

@@ -12,8 +12,10 @@ pub mod controls;
 pub mod decimal;
 pub mod defaults;
 pub mod delivery;
+pub mod erasure;
 pub mod error;
 pub mod event;
+pub mod forecast;
 pub mod glob;
 pub mod id;
 pub mod jobs;
@@ -33,7 +35,6 @@ pub mod split;
 pub mod string;
 
 pub(crate) mod dialect;
-pub mod erasure;
 pub(crate) mod key;
 mod named_keys;
 pub(crate) mod number;

@@ -14,6 +14,7 @@ mod controls;
 mod descriptions;
 mod encoded;
 mod erasure;
+mod forecast;
 mod jobs;
 mod policy_values;
 pub(crate) mod primitives;

@@ -5,6 +5,7 @@ pub(crate) mod answer;
 mod collection;
 mod element_scan;
 mod erasure;
+mod forecast;
 pub(crate) mod found;
 pub(crate) mod holds;
 pub(crate) mod info;

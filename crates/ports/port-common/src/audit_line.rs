@@ -38,6 +38,8 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         Command::Add(_)
         | Command::AddAll(_)
         | Command::AddMulti(_)
+        // The console creates an empty stream by one.
+        | Command::Transaction(_)
         | Command::Schedule(ScheduleCommand::Add(_))
         | Command::Group(GroupCommand::Create { .. }) => return None,
         Command::Schedule(ScheduleCommand::Remove { key, name }) => {
@@ -69,7 +71,10 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
             line("group policy", [key, group], &policy.as_deref().map_or("none".to_owned(), rules))
         }
         Command::Group(GroupCommand::UpdatePolicy { key, group, patch }) => {
-            line("group policy", [key, group], &rules(patch.values()))
+            let cleared = patch.changes().filter(|(_, value)| value.is_none());
+let cleared = cleared.map(|(option, _)| format!("{}=none", option.row().name));
+let words = Vec::from_iter(crate::policy::words(patch.values()).into_iter().chain(cleared));
+line("group policy", [key, group], &words.join(" "))
         }
         Command::Group(GroupCommand::Pause { key, group, pause }) => match pause {
             Pause::None => line("group resume", [key, group], ""),

@@ -127,6 +127,14 @@ impl Permit {
         self.0.as_ref().is_none_or(|(caller, _)| caller.sees(Object::Key(key, Permission::ANY)))
     }
 
+    /// Where a list that has come to the key `from` should go on; `None` if it may show no later key.
+    pub(crate) fn skip_hidden(&self, from: Bytes) -> Option<Bytes> {
+        match &self.0 {
+            Some((caller, _)) => caller.first_key_from(&from),
+            None => Some(from),
+        }
+    }
+
     pub async fn change_nodes(
         &self,
         members: &dyn Members,

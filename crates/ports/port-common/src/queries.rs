@@ -8,6 +8,7 @@ use shard_api::{ProposeError, ReplyKind};
 use streams::Texts;
 use streams::controls::Holds;
 use streams::error::Refusal;
+use streams::forecast::{Assumption, Forecast};
 use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, StreamStatus};
@@ -28,6 +29,59 @@ impl Backend {
         end: EntryId,
     ) -> Result<u64, CallFailure> {
         self.count_range(key, start, end, Barrier::Needed).await
+    }
+
+    /// The oldest id among the newest `count` entries, found by the index; `None` if there is no such entry.
+    pub async fn oldest_of_newest(
+        &self,
+        key: Bytes,
+        count: u64,
+    ) -> Result<Option<EntryId>, CallFailure> {
+        let range = Query::Range {
+            key,
+            start: EntryId::MIN,
+            end: EntryId::MAX,
+            count: Some(count),
+            reverse: true,
+            trimmed_up_to: None,
+        };
+        match self.read_and_hold(range, ReplyKind::Page(1), Barrier::Needed).await?.0 {
+            Reply::Entries(entries) => Ok(entries.last().map(|it| it.id)),
+            Reply::LongRange { rest, .. } => Ok(Some(rest.start)),
+            Reply::Nil => Ok(None),
+            _ => Err(CallFailure::unexpected_reply("a range")),
+        }
+    }
+
+    /// What a change of limits would remove from a stream; `None` if the cluster's format lacks `Feature::Forecasts`.
+    pub async fn forecast(
+        &self,
+        key: &Bytes,
+        assumption: Assumption,
+    ) -> Result<Option<Forecast>, CallFailure> {
+        if !self.shards.format().has(Feature::Forecasts) {
+            return Ok(None);
+        }
+        match self.read(Query::Forecast { key: key.clone(), assumption: assumption.into() }).await?
+        {
+            Reply::Forecast(forecast) => Ok(Some(*forecast)),
+            _ => Err(CallFailure::unexpected_reply("a forecast")),
+        }
+    }
+
+    /// The id of the first entry that a group has yet to read or to acknowledge.
+    pub async fn oldest_unacknowledged(
+        &self,
+        key: &Bytes,
+        group: &Bytes,
+    ) -> Result<Option<EntryId>, CallFailure> {
+        match self
+            .read(Query::OldestUnacknowledged { key: key.clone(), group: group.clone() })
+            .await?
+        {
+            Reply::Ids(ids) => Ok(ids.first().copied()),
+            _ => Err(CallFailure::unexpected_reply("the oldest entry of a group")),
+        }
     }
 
     /// As [`Backend::count_entries`], for a caller that may have passed a barrier of the shard.
@@ -54,22 +108,33 @@ impl Backend {
     }
 
     /// The first `count` streams, across all shards, whose keys begin with `prefix`, from the key `from`
-    /// on. It leaves out those that the caller may not see, so a page may be short or empty.
+    /// on. Only those count that the caller may see, also as the key at which the next page begins.
     pub async fn streams(
         &self,
         prefix: Bytes,
         from: Bytes,
         count: u64,
     ) -> Result<Page<StreamStatus>, CallFailure> {
-        let sees = |it: &StreamStatus| self.permit.sees(&it.key);
-        let mut page = self.all_streams(prefix.clone(), from, count).await?;
-        page.items.retain(sees);
-        // The caller gets the key at which the next page begins, so it must be one that it may see.
-        while let Some(hidden) = page.next.take_if(|key| !self.permit.sees(key)) {
-            let later = self.all_streams(prefix.clone(), hidden, ITEMS_MAX.into()).await?;
-            page.next = later.items.into_iter().find(sees).map(|it| it.key).or(later.next);
+        let mut seen = Vec::new();
+        let mut next = Some(from);
+        // Most callers see all keys, and need one query.
+        let mut asked_count = count;
+        while let Some(from) = next.and_then(|key| self.permit.skip_hidden(key)) {
+            let found = self.all_streams(prefix.clone(), from, asked_count).await?;
+            seen.extend(found.items.into_iter().filter(|it| self.permit.sees(&it.key)));
+            let is_full = seen.len() as u64 >= count;
+            let page = Page::merge(vec![Page { items: seen, next: None }], count);
+            if page.next.is_some() {
+                return Ok(page);
+            }
+            if is_full && found.next.as_ref().is_none_or(|key| self.permit.sees(key)) {
+                return Ok(Page { next: found.next, ..page });
+            }
+            seen = page.items;
+            next = found.next;
+            asked_count = ITEMS_MAX.into();
         }
-        Ok(page)
+        Ok(Page { items: seen, next: None })
     }
 
     async fn all_streams(

@@ -140,6 +140,7 @@ impl PendingAnswer {
             | Query::Tokens { .. }
             | Query::Erasure(_)
             | Query::OrphanedResults { .. }
+            | Query::Forecast { .. }
             | Query::KeysAhead { .. }
             | Query::Scheduled { .. }
             | Query::Stream { .. }

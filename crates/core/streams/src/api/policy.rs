@@ -128,7 +128,8 @@ impl Retention {
     }
 
     /// Replaces each limit that `changes` has. 0 removes a limit.
-    pub(crate) fn changed_by(self, changes: Self) -> Self {
+    #[must_use]
+    pub fn changed_by(self, changes: Self) -> Self {
         let change = |old: Option<u64>, new: Option<u64>| new.or(old).filter(|limit| *limit > 0);
         Self {
             age_ms: change(self.age_ms, changes.age_ms),

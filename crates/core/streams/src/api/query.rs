@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::collection::{CollectionType, Reading, SetOperation};
 use super::delivery::Token;
 use super::erasure::{Erasure, ResultsPosition};
+use super::forecast::Assumption;
 use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::read::{ReadGroup, ReadLimits};
@@ -79,6 +80,8 @@ pub enum Query {
     Erasure(Erasure),
     /// The next results whose entries the stream no longer has.
     OrphanedResults { key: Bytes, from: ResultsPosition },
+    /// What a change of limits would remove from a stream.
+    Forecast { key: Bytes, assumption: Box<Assumption> },
     /// GET, STRLEN and DIGEST.
     String { key: Bytes, attribute: StringAttribute },
     /// MGET.

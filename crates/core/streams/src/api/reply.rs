@@ -13,6 +13,7 @@ use super::controls::Holds;
 use super::delivery::{Fetched, Settled};
 use super::erasure::Erased;
 use super::error::Refusal;
+use super::forecast::Forecast;
 use super::id::StreamNumber;
 use super::jobs::JobStates;
 use super::key::KeyType;
@@ -108,6 +109,8 @@ pub enum Reply<E> {
     Jobs(JobStates),
     /// The result of a step of an erasure, or of a query for one.
     Erased(Box<Erased>),
+    /// What a change of limits would remove.
+    Forecast(Box<Forecast>),
     /// TYPE; `None` if the key doesn't exist.
     Type(Option<KeyType>),
     /// MGET: the value of each key that is a string.

@@ -66,6 +66,7 @@ impl<E> Reply<E> {
             | Self::Reasons(_)
             | Self::Jobs(_)
             | Self::Erased(_)
+            | Self::Forecast(_)
             | Self::KeysAhead(_)
             | Self::Script(_)
             | Self::Publishing { .. }
@@ -111,6 +112,7 @@ impl<E> Reply<E> {
             Self::Crons(crons) => crons.iter().map(|it| ITEM_BYTES + it.bytes()).sum(),
             Self::Reasons(list) => named_items(list.iter().map(|(_, reason)| reason)),
             Self::Erased(erased) => erased_bytes(erased),
+            Self::Forecast(forecast) => forecast.defaults.as_ref().map_or(0, |it| it.prefix.len()),
             Self::Jobs(jobs) => jobs.states.iter().map(|it| ITEM_BYTES + it.text_bytes()).sum(),
             Self::Holds(holds) => holds_bytes(holds),
             Self::Scheduled(page) => page.entries.len() * ITEM_BYTES + page.text_bytes(),
@@ -166,6 +168,7 @@ impl<E> Reply<E> {
             Self::PendingPage(lines) => lines.len() * LARGE_RECORD_BYTES,
             Self::Consumers(consumers) => consumers.len() * RECORD_BYTES,
             Self::Erased(erased) => erased.ids.len() * ITEM_BYTES,
+            Self::Forecast(_) => LARGE_RECORD_BYTES,
             Self::Jobs(jobs) => jobs.states.len() * RECORD_BYTES,
             Self::Groups(groups) => groups.len() * LARGE_RECORD_BYTES,
             Self::StreamPage(page) => page.items.len() * LARGE_RECORD_BYTES,

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::defaults::Defaults;
@@ -14,6 +15,7 @@ use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
+use crate::shard::defaults::ShardDefaults;
 use crate::shard::dirty;
 use crate::shard::state::State;
 
@@ -101,12 +103,9 @@ impl State {
             return Ok(None);
         }
         // A redrive needs the stream and its group.
-        let last_letters =
-            stream.groups.values().filter_map(|it| it.meta.last_dead_letter.as_deref());
-        for (key, id) in Vec::from_iter(last_letters.cloned()) {
+        for (key, id) in Vec::from_iter(stream.last_dead_letters().cloned()) {
             self.load_key(blocks, &key)?;
-            let head = self.at(now_ms).find_stream(&key).and_then(Stream::head);
-            if head.is_some_and(|head| head.first() <= id) {
+            if self.at(now_ms).has_entry_up_to(&key, id) {
                 return Ok(Some(now_ms.saturating_add(limit.ms.clamp(1, DEAD_LETTERS_CHECK_MS))));
             }
         }
@@ -115,8 +114,24 @@ impl State {
 }
 
 impl Stream {
+    /// Whether a default retention skips the stream, because it holds the dead letters of a stream with the same prefix.
+    /// The retention was meant for those streams, and a dead letter is the last copy of a failed job.
+    pub(crate) fn is_exempt_from(
+        &self,
+        blocks: &dyn Blocks,
+        defaults: &ShardDefaults,
+    ) -> Result<bool, Fault> {
+        let letter = self.newest_dead_letter(blocks)?;
+        Ok(letter.is_some_and(|it| defaults.have_same_prefix(&self.key, &it.stream)))
+    }
+
+    /// The stream and the id of each group's last dead letter.
+    pub(crate) fn last_dead_letters(&self) -> impl Iterator<Item = &(Bytes, EntryId)> {
+        self.groups.values().filter_map(|it| it.meta.last_dead_letter.as_deref())
+    }
+
     /// Whether the stream has entries that somebody has yet to deal with, however long that takes.
-    fn is_still_needed(&self, blocks: &dyn Blocks, rules: Rules) -> Result<bool, Fault> {
+    pub(crate) fn is_still_needed(&self, blocks: &dyn Blocks, rules: Rules) -> Result<bool, Fault> {
         if self.has_work() {
             return Ok(true);
         }

@@ -22,6 +22,9 @@ pub(crate) const BLOCKS_MAX: usize = 1000;
 /// page boundary, so it need not fetch the page.
 const PAGES_MAX: usize = 4;
 
+/// The most index pages that a forecast looks at. They have some tens of millions of entries.
+const FORECAST_PAGES_MAX: usize = 1000;
+
 /// Limits how much one step of retention removes. The result doesn't depend on which index pages are
 /// folded, which differs between replicas.
 pub(crate) struct StepLimit {
@@ -36,6 +39,14 @@ impl StepLimit {
     pub(crate) fn under(rules: Rules) -> Self {
         let counts_pages = rules.has(Behaviour::PagedIndex);
         Self { counts_pages, left: if counts_pages { PAGES_MAX } else { BLOCKS_MAX }, page: None }
+    }
+
+    pub(crate) fn of_forecast() -> Self {
+        Self { counts_pages: true, left: FORECAST_PAGES_MAX, page: None }
+    }
+
+    pub(crate) fn is_reached(&self) -> bool {
+        self.left == 0
     }
 
     /// Whether this step may still remove the next section; if so, counts the section against the limit.
@@ -77,6 +88,17 @@ impl Retention {
         Self { age_ms: None, ..self }
     }
 
+    /// The ids below `protected` that are plausible times, and older than KEEP-MS at `now_ms`.
+    pub(crate) fn aged_ids(
+        self,
+        now_ms: u64,
+        protected: EntryId,
+    ) -> Option<RangeInclusive<EntryId>> {
+        let young = EntryId::new(now_ms.checked_sub(self.age_ms?)?, 0);
+        let first = EntryId::new(*times_around(now_ms).start(), 0);
+        Some(first..=young.min(protected).previous()?).filter(|ids| !ids.is_empty())
+    }
+
     /// Whether KEEP-LEN or KEEP-BYTES allows removing a block if `length` entries and `bytes` bytes then
     /// remain in the stream.
     pub(crate) fn allows_leaving(self, length: u64, bytes: u64) -> bool {
@@ -96,7 +118,10 @@ impl Stream {
         rules: Rules,
         now_ms: u64,
     ) -> Result<Option<EntryId>, Fault> {
-        let cut_below = |end| self.cut_below(blocks, limits, rules, now_ms, end);
+        let limits =
+            if rules.has(Behaviour::AgeOfSingleEntries) { limits.ageless() } else { limits };
+        let cut_below =
+            |end| self.cut_below(blocks, limits, now_ms, end, &mut StepLimit::under(rules));
         let Some(cut) = cut_below(EntryId::MAX)? else { return Ok(None) };
         self.protected_below(blocks, rules, cut)?.map_or(Ok(Some(cut)), cut_below)
     }
@@ -107,22 +132,21 @@ impl Stream {
         &self,
         blocks: &dyn Blocks,
         limits: Retention,
-        rules: Rules,
         now_ms: u64,
         protected: EntryId,
+        step: &mut StepLimit,
     ) -> Result<Option<EntryId>, Fault> {
-        let age_ms = limits.age_ms.filter(|_| !rules.has(Behaviour::AgeOfSingleEntries));
         let allows = |length, bytes| limits.allows_leaving(length, bytes);
         let mut length = self.meta.length;
         let mut bytes = self.blocks_bytes();
         let mut cut = None;
-        let mut step = StepLimit::under(rules);
         let mut walk = self.walk_from(EntryId::MIN);
         while let Some(section) = walk.next().filter(|section| step.admit(section)) {
             let length_behind = length - section.live();
             let bytes_behind = bytes.saturating_sub(section.bytes());
             let last_ever = section.last_ever();
-            let is_old = age_ms.is_some_and(|age_ms| last_ever.ms.saturating_add(age_ms) < now_ms);
+            let is_old =
+                limits.age_ms.is_some_and(|age_ms| last_ever.ms.saturating_add(age_ms) < now_ms);
             let may_go = (is_old || allows(length_behind, bytes_behind)) && last_ever < protected;
             // After XSETID, the greatest id of a page need not be that of its last block.
             if let Section::Page(page) = section
@@ -157,9 +181,7 @@ impl Stream {
             return Ok(None);
         };
         let young = EntryId::new(young_ms, 0);
-        let first = EntryId::new(*times_around(now_ms).start(), 0);
-        let end = self.protected_below(blocks, rules, young)?.unwrap_or(young);
-        Ok(end.previous().map(|last| first..=last).filter(|ids| !ids.is_empty()))
+        Ok(limits.aged_ids(now_ms, self.protected_below(blocks, rules, young)?.unwrap_or(young)))
     }
 
     /// Whether a group protects the entry `id` or an earlier one.

@@ -53,6 +53,7 @@ tagged! {
         Groups { key },
         Erasure(erasure),
         OrphanedResults { key, from },
+        Forecast { key, assumption },
         Jobs { key, group, ids },
         KeyAt { position },
         Keys { pattern },

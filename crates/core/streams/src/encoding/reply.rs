@@ -99,6 +99,7 @@ tagged! {
         Entries(entries),
         Ids(ids),
         Erased(erased),
+        Forecast(forecast),
         Jobs(jobs),
         Keys(keys),
         KeysAhead(page),

@@ -178,6 +178,7 @@ tags! {
         Tokens = 242,
         Erasure = 243,
         OrphanedResults = 244,
+        Forecast = 245,
     }
 }
 
@@ -283,6 +284,7 @@ tags! {
         Jobs = 240,
         HoldsWithLevels = 241,
         Erased = 242,
+        Forecast = 243,
     }
 }
 

@@ -71,17 +71,6 @@ impl State {
         search.due
     }
 
-    /// Whether a default retention skips a stream, because it holds the dead letters of a stream with the same prefix.
-    /// The retention was meant for those streams, and a dead letter is the last copy of a failed job.
-    pub(super) fn is_exempt_from_defaults(
-        &self,
-        blocks: &dyn Blocks,
-        stream: &Stream,
-    ) -> Result<bool, Fault> {
-        let letter = stream.newest_dead_letter(blocks)?;
-        Ok(letter.is_some_and(|it| self.defaults.have_same_prefix(&stream.key, &it.stream)))
-    }
-
     /// The next streams that the agenda has never examined.
     fn take_unvisited(&self, agenda: &mut Agenda) -> Vec<StreamNumber> {
         let Some(from) = agenda.unvisited.take() else { return Vec::new() };
@@ -159,7 +148,7 @@ impl Search<'_> {
         let Some(from) = cut.max(aged.and_then(|aged| aged.end().next())) else {
             return Ok(overdue_ms);
         };
-        if state.is_exempt_from_defaults(self.blocks, stream)? {
+        if stream.is_exempt_from(self.blocks, &state.defaults)? {
             return Ok(None);
         }
         let command =

@@ -13,7 +13,7 @@ use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
 use crate::data::groups::group_index::Criterion;
 use crate::data::groups::pending::ConsumerNumber;
-use crate::data::retention::times_around;
+use crate::data::retention::{StepLimit, times_around};
 use crate::data::stream::Stream;
 use crate::shard::state::State;
 use crate::shard::view::View;
@@ -47,7 +47,13 @@ impl State {
         let Retention { age_ms, bytes, entries } = retention;
         let twice = |limit: Option<u64>| limit.map(|it| it.saturating_mul(2));
         let sizes = Retention { age_ms: None, bytes: twice(bytes), entries: twice(entries) };
-        let size_end = stream.cut_below(blocks, sizes, self.rules, now_ms, EntryId::MAX)?;
+        let size_end = stream.cut_below(
+            blocks,
+            sizes,
+            now_ms,
+            EntryId::MAX,
+            &mut StepLimit::under(self.rules),
+        )?;
         let age_end = twice(age_ms).map(|ms| EntryId::new(now_ms.saturating_sub(ms), 0));
         let Some(end) = size_end.max(age_end) else { return Ok(Vec::new()) };
         let mut found = Vec::new();
@@ -63,7 +69,7 @@ impl State {
         }
         if !found.is_empty()
             && !stream.meta.retention.is_set()
-            && self.is_exempt_from_defaults(blocks, stream)?
+            && stream.is_exempt_from(blocks, &self.defaults)?
         {
             found.clear();
         }

@@ -45,6 +45,7 @@ pub(super) fn resolve(
         Reply::Reasons(list) => Reply::Reasons(list),
         Reply::Jobs(jobs) => Reply::Jobs(jobs),
         Reply::Erased(erased) => Reply::Erased(erased),
+        Reply::Forecast(forecast) => Reply::Forecast(forecast),
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),
         Reply::Script(items) => Reply::Script(items),

@@ -185,6 +185,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::Reasons(_)
         | Reply::Jobs(_)
         | Reply::Erased(_)
+        | Reply::Forecast(_)
         | Reply::KeysAhead(_)
         | Reply::Script(_)
         | Reply::Publishing { .. }

@@ -19,7 +19,9 @@ use crate::shard::view::View;
 use super::found::Found;
 use super::jobs;
 use super::range::{self, Range};
-use super::{ahead, collection, erasure, holds, info, keys, pages, pending, scheduled, string};
+use super::{
+    ahead, collection, erasure, forecast, holds, info, keys, pages, pending, scheduled, string,
+};
 
 /// Answers a query from a view of the state. `E` is the form of the entries of XRANGE and XREAD.
 pub(crate) fn answer<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) -> Outcome {
@@ -85,6 +87,9 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         Query::Tokens { key, group, tokens } => jobs::tokens(view, key, group, tokens)?,
         Query::Erasure(step) => erasure::preview(view, blocks, step)?,
         Query::OrphanedResults { key, from } => erasure::orphaned_results(view, blocks, key, from)?,
+        Query::Forecast { key, assumption } => {
+            forecast::of(view, blocks, existing(view, key)?, assumption)?
+        }
         Query::Blocker { key, group, id } => pending::blocker(view, key, group, *id)?,
         Query::Holds { key, group, keys_max, lists_largest } => {
             holds::of_group(view, blocks, key, group, *keys_max, *lists_largest)?

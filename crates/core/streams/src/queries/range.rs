@@ -35,7 +35,8 @@ impl Range<'_> {
             return Ok(Reply::Entries(self.all()?));
         }
         let (entries, unread) = self.first(ReadBudget::of_long_range())?;
-        let rest = unread.map(|unread| self.describe(unread)).transpose()?.flatten();
+        let rest =
+            unread.map(|unread| describe(self.stream, self.blocks, unread)).transpose()?.flatten();
         Ok(match rest {
             Some(rest) => Reply::LongRange { entries, rest: Box::new(rest) },
             None => Reply::Entries(entries),
@@ -66,44 +67,46 @@ impl Range<'_> {
             stopped_at.filter(|_| entries_max > 0 && view.rules().has(Behaviour::WholeReplies));
         Ok((found, cut_at.and_then(|last| RangeRead { entries_max, ..read }.behind(last))))
     }
+}
 
-    /// Counts the unread entries by the index, and finds the last one. Reads only the blocks at both
-    /// ends. `None` if there are no such entries.
-    fn describe(&self, unread: RangeRead) -> Result<Option<RangeRest>, Fault> {
-        let RangeRead { start, end, reverse, entries_max, .. } = unread;
-        let mut walk = self.stream.walk_along(start, end, reverse);
-        let mut count = 0;
-        let mut last = None;
-        while count < entries_max
-            && let Some(section) = walk.next_within(start, end)
-        {
-            let is_inside = unread.contains(section.first()) && unread.contains(section.last());
-            match section {
-                _ if is_inside && section.live() <= entries_max - count => {
-                    count += section.live();
-                    last = Some(if reverse { section.first() } else { section.last() });
-                }
-                Section::Page(page) => walk.open(self.blocks, &page)?,
-                Section::Block(span) => {
-                    self.stream.visit(self.blocks, &span, reverse, |entry| {
-                        if unread.contains(entry.id) {
-                            count += 1;
-                            last = Some(entry.id);
-                        }
-                        count < entries_max
-                    })?
-                }
+/// Counts the unread entries by the index, and finds the last one. Reads only the blocks at both
+/// ends. `None` if there are no such entries.
+pub(super) fn describe(
+    stream: &Stream,
+    blocks: &dyn Blocks,
+    unread: RangeRead,
+) -> Result<Option<RangeRest>, Fault> {
+    let RangeRead { start, end, reverse, entries_max, .. } = unread;
+    let mut walk = stream.walk_along(start, end, reverse);
+    let mut count = 0;
+    let mut last = None;
+    while count < entries_max
+        && let Some(section) = walk.next_within(start, end)
+    {
+        let is_inside = unread.contains(section.first()) && unread.contains(section.last());
+        match section {
+            _ if is_inside && section.live() <= entries_max - count => {
+                count += section.live();
+                last = Some(if reverse { section.first() } else { section.last() });
             }
+            Section::Page(page) => walk.open(blocks, &page)?,
+            Section::Block(span) => stream.visit(blocks, &span, reverse, |entry| {
+                if unread.contains(entry.id) {
+                    count += 1;
+                    last = Some(entry.id);
+                }
+                count < entries_max
+            })?,
         }
-        Ok(last.map(|last: EntryId| RangeRest {
-            key: self.stream.key.clone(),
-            stream: self.stream.number,
-            start: if reverse { last } else { start },
-            end: if reverse { end } else { last },
-            reverse,
-            count,
-        }))
     }
+    Ok(last.map(|last: EntryId| RangeRest {
+        key: stream.key.clone(),
+        stream: stream.number,
+        start: if reverse { last } else { start },
+        end: if reverse { end } else { last },
+        reverse,
+        count,
+    }))
 }
 
 /// The next entries of a long range.

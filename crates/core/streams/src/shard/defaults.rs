@@ -6,7 +6,7 @@ use std::ops::Bound::{Included, Unbounded};
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::defaults::Defaults;
+use crate::api::defaults::{Defaults, PrefixDefaults};
 use crate::api::policy::Retention;
 use crate::data::stream::Stream;
 
@@ -25,6 +25,14 @@ pub(crate) struct Covering {
 }
 
 impl Covering {
+    pub(crate) fn of_prefix(self, prefix: &Bytes) -> PrefixDefaults {
+        PrefixDefaults {
+            prefix: prefix.clone(),
+            retention: self.retention,
+            idle_ms: self.idle.map(|it| it.ms),
+        }
+    }
+
     /// The limits without KEEP-MS and IDLE-MS.
     pub(crate) fn ageless(self) -> Self {
         Self { retention: self.retention.ageless(), idle: None }
@@ -74,7 +82,7 @@ impl ShardDefaults {
         }
     }
 
-    fn longest_prefix(&self, mut key: &[u8]) -> Option<(&Bytes, &Covering)> {
+    pub(crate) fn longest_prefix(&self, mut key: &[u8]) -> Option<(&Bytes, &Covering)> {
         loop {
             let mut up_to_key = self.by_prefix.range::<[u8], _>((Unbounded, Included(key)));
             let (prefix, covering) = up_to_key.next_back()?;
@@ -103,6 +111,19 @@ impl ShardDefaults {
             followed.restart_heir_of(prefix, now_ms);
         }
         followed
+    }
+
+    /// The defaults that would follow if `prefix` got `new` ones at `now_ms`, or lost its own.
+    pub(crate) fn changed(
+        &self,
+        prefix: &Bytes,
+        new: Option<&PrefixDefaults>,
+        now_ms: u64,
+    ) -> Self {
+        let others = self.by_prefix.iter().filter(|(other, _)| *other != prefix);
+        let prefixes =
+            others.map(|(other, covering)| covering.of_prefix(other)).chain(new.cloned()).collect();
+        self.followed_by(&Defaults { revision: self.revision, prefixes }, now_ms)
     }
 
     /// A copy of these defaults in which idle time counts from `now_ms` at the earliest.

@@ -1,6 +1,7 @@
 //! The state at a given time: keys that have expired by then are invisible, whether or not a
 //! command has removed them. Every query reads the state through such a view.
 
+use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::budgets::Budgets;
@@ -15,6 +16,7 @@ use crate::data::key::Key;
 use crate::data::stream::Stream;
 use crate::data::values::collection::Collection;
 
+use super::defaults::ShardDefaults;
 use super::listed::Listed;
 use super::state::State;
 
@@ -105,6 +107,16 @@ impl<'a> View<'a> {
 
     pub(crate) fn settings(&self) -> &'a ShardSettings {
         &self.state.settings
+    }
+
+    pub(crate) fn defaults(&self) -> &'a ShardDefaults {
+        &self.state.defaults
+    }
+
+    /// Whether a stream that is in memory has the entry `id`, or an older one.
+    pub(crate) fn has_entry_up_to(&self, key: &[u8], id: EntryId) -> bool {
+        let Some(Listed::Loaded(key)) = self.listed(key) else { return false };
+        key.stream().and_then(Stream::head).is_some_and(|head| head.first() <= id)
     }
 
     /// The retention in effect for a stream: its own, or else that of its prefix.

@@ -5,6 +5,7 @@ mod controls;
 mod deliveries;
 mod erasure;
 mod events;
+mod forecast;
 mod jobs;
 mod policies;
 mod scheduled;
@@ -151,6 +152,7 @@ impl Words {
                 end: EntryId::MAX,
             }),
             "erase" | "orphans" | "blank" | "forgetreplies" => self.erasure(&name),
+            "forecast" => self.forecast(),
             "xstate" | "xtokens" => Request::Query(self.job_query(&name)),
             "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
@@ -688,6 +690,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         Reply::Crons(crons) => format!("needs {}", list(crons, |it| it.expression.clone())),
         Reply::Reasons(all) => list(all, |(id, reason)| format!("{id} {}", text(reason))),
         Reply::Erased(erased) => erasure::shown(erased),
+        Reply::Forecast(forecast) => forecast::shown(forecast),
         Reply::Jobs(found) => list(&found.states, jobs::shown),
         Reply::Holds(holds) => controls::shown_holds(holds),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),

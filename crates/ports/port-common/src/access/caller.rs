@@ -6,6 +6,7 @@ use std::sync::Arc;
 use acl::{Command, DEFAULT, Object, Permission, Request};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use node_config::Password;
 use shard_api::problem::{Problem, ProblemRecord};
 
@@ -174,6 +175,11 @@ impl Caller {
     /// Whether the user may use a key or channel at all.
     pub fn sees(&self, object: Object<'_>) -> bool {
         self.login.user.allows(object)
+    }
+
+    /// The least key from `from` on that the user may see, or a lesser one.
+    pub(crate) fn first_key_from(&self, from: &[u8]) -> Option<Bytes> {
+        self.login.user.first_key_from(from).map(Bytes::copy_from_slice)
     }
 
     /// Whether the metrics of a stream are shown to the user. A user whose rules name no key and no channel is a

@@ -129,6 +129,11 @@ impl Figures {
         }
     }
 
+    /// Whether the node's shards have no further groups.
+    pub fn has_all_groups(&self) -> bool {
+        self.groups.len() < GROUPS_MAX
+    }
+
     fn report(&self) -> Report {
         let problems = Vec::from_iter(self.problems.iter().cloned().map(Problem::from));
         let shards = |numbers: &Vec<u16>| numbers.iter().copied().map(ShardId).collect();

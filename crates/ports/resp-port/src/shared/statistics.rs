@@ -197,6 +197,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::Holds(_)
         | Reply::Jobs(_)
         | Reply::Erased(_)
+        | Reply::Forecast(_)
         | Reply::Crons(_)
         | Reply::Reasons(_)
         | Reply::KeysAhead(_)

@@ -72,6 +72,9 @@ impl Query {
             Self::Erasure(erasure) => reads(Feature::Erasure, One(&erasure.key), Descriptions)
                 .with(&erasure.from_group)
                 .with_list(&erasure.ids),
+            Self::Forecast { key, assumption } => {
+                reads(Feature::Forecasts, One(key), Descriptions).with(assumption.name())
+            }
             Self::OrphanedResults { key, from } => {
                 reads(Feature::Erasure, One(key), Descriptions).with(&from.group)
             }

@@ -91,6 +91,23 @@ impl Stream {
         self.timetable.as_ref()?.outcomes.due_ms()
     }
 
+    /// How many outcomes of a group would expire at `now_ms` if it had this KEEPOUTCOMES.
+    pub(crate) fn count_expiring_outcomes(
+        &self,
+        blocks: &dyn Blocks,
+        group: &Group,
+        keep_ms: Option<u64>,
+        now_ms: u64,
+    ) -> Result<u64, Fault> {
+        let Some((timetable, list)) = self.timetable.as_ref().zip(group.meta.outcomes) else {
+            return Ok(0);
+        };
+        let count = |keep_ms| {
+            timetable.outcomes.count_expired(&timetable.parts, blocks, list, keep_ms, now_ms)
+        };
+        Ok(count(keep_ms)?.saturating_sub(count(group.keep_outcomes_ms())?))
+    }
+
     /// The state in which a job has last ended, if its group still has that outcome.
     pub(super) fn outcome(
         &self,

@@ -32,9 +32,22 @@ impl Stream {
         if !rules.has(Behaviour::EveryGroupProtects) {
             return Ok(self.least(Criterion::WithProtect).filter(|id| *id < end));
         }
+        self.protected_by_others(blocks, None, end)
+    }
+
+    /// As [`Stream::protected_below`] under the newest rules, if the group `ignored` protected nothing.
+    pub(crate) fn protected_by_others(
+        &self,
+        blocks: &dyn Blocks,
+        ignored: Option<&Group>,
+        end: EntryId,
+    ) -> Result<Option<EntryId>, Fault> {
         // This leaves out the groups that have finished everything, without a look at each.
         let end = end.min(self.last_live_id().next().unwrap_or(EntryId::MAX));
         self.least_refined(Criterion::Protecting, end, |group, end| {
+            if ignored.is_some_and(|it| std::ptr::eq(it, group)) {
+                return Ok(None);
+            }
             let unfinished = self.first_unfinished_below(blocks, group, end)?;
             let end = unfinished.unwrap_or(end);
             let unread = if group.cancelled_ahead_count() > 0 {

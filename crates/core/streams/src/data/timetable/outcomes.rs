@@ -33,7 +33,7 @@ impl List {
     }
 
     fn is_expired(&self, age: Age, now_ms: u64) -> bool {
-        self.keep_ms.is_none_or(|keep_ms| age.ended_ms.saturating_add(keep_ms) <= now_ms)
+        is_expired(age, self.keep_ms, now_ms)
     }
 
     /// When the leader should remove the oldest outcome.
@@ -132,6 +132,10 @@ impl List {
     }
 }
 
+fn is_expired(age: Age, keep_ms: Option<u64>, now_ms: u64) -> bool {
+    keep_ms.is_none_or(|keep_ms| age.ended_ms.saturating_add(keep_ms) <= now_ms)
+}
+
 /// A [`Change`] whose key is still in its `N` numbers.
 type ChangeInParts<'a, const N: usize> = ([[u8; 8]; N], Option<&'a [u8]>);
 
@@ -176,6 +180,25 @@ impl Outcomes {
 
     pub(crate) fn count_in(&self, number: ListNumber) -> u64 {
         self.lists.get(&number).map_or(0, |list| list.by_job.len())
+    }
+
+    /// How many outcomes of a list are older than `keep_ms`. Reads one page at most.
+    pub(crate) fn count_expired(
+        &self,
+        parts: &Parts,
+        blocks: &dyn Blocks,
+        number: ListNumber,
+        keep_ms: Option<u64>,
+        now_ms: u64,
+    ) -> Result<u64, Fault> {
+        let is_old = |key: &[u8]| Age::of(key).is_some_and(|age| is_expired(age, keep_ms, now_ms));
+        let pages =
+            self.lists.get(&number).into_iter().flat_map(|list| list.by_age.pages_from(&[]));
+        let pages = Vec::from_iter(pages.take_while(|it| is_old(&it.first)));
+        let Some((last, whole)) = pages.split_last() else { return Ok(0) };
+        let in_last =
+            page::items(&parts.get(blocks, last.part)?).filter(|it| is_old(it.key)).count();
+        Ok((whole.iter().map(|it| it.count).sum::<usize>() + in_last) as u64)
     }
 
     pub(super) fn pages_count(&self) -> usize {

@@ -27,7 +27,9 @@ const RELEASED_FORMAT: u32 = 17;
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 3] = [
+const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 5] = [
+    ("reply", 243..=243, Feature::Forecasts),
+    ("idleness", 1..=3, Feature::Forecasts),
     ("reply", 242..=242, Feature::Erasure),
     ("refusal", 242..=247, Feature::RulesV18),
     ("state of a job", 6..=6, Feature::RulesV18),

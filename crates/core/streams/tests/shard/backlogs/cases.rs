@@ -58,6 +58,8 @@ const LINES: &[&str] = &[
     "erase s results DONE",
     "erase s dry entries PENDING",
     "orphans s",
+    "forecast s own keepms 1 keeplen 1",
+    "forecast s policy g noprotect",
     "blank 0",
     "forgetreplies 1",
     "xnack s g fail PENDING reason LONG",

@@ -5,9 +5,12 @@ use bytes::Bytes;
 use streams::CommandRun;
 use streams::ContentHash;
 use streams::command::{Command, Stamp};
+use streams::defaults::PrefixDefaults;
 use streams::erasure::{Erasable, Erased, Erasure, ResultsPosition};
 use streams::error::Refusal;
+use streams::forecast::{Assumption, Forecast, Idleness};
 use streams::jobs::{JobState, JobStates};
+use streams::policy::Retention;
 use streams::query::Query;
 use streams::reply::Reply;
 use streams::restriction::Restriction;
@@ -49,6 +52,8 @@ pub(super) fn commands() -> Vec<Command> {
 
 pub(super) fn queries() -> Vec<Query> {
     let key = || Bytes::from("s");
+    let forecast =
+        |assumption: Assumption| Query::Forecast { key: key(), assumption: assumption.into() };
     vec![
         Query::Erasure(Erasure {
             key: key(),
@@ -57,14 +62,38 @@ pub(super) fn queries() -> Vec<Query> {
             from_group: "g".into(),
         }),
         Query::OrphanedResults { key: key(), from: position() },
+        forecast(Assumption::Unchanged),
+        forecast(Assumption::Retention(defaults().retention)),
+        forecast(Assumption::Defaults(defaults())),
+        forecast(Assumption::NoDefaults("p".into())),
+        forecast(Assumption::Policy {
+            group: "g".into(),
+            keep_outcomes_ms: Some(7),
+            protects: true,
+        }),
     ]
+}
+
+fn defaults() -> PrefixDefaults {
+    PrefixDefaults {
+        prefix: "p".into(),
+        retention: Retention { age_ms: Some(1), bytes: Some(2), entries: None },
+        idle_ms: Some(3),
+    }
 }
 
 fn position() -> ResultsPosition {
     ResultsPosition { group: "g".into(), id: EntryId::new(3, 4) }
 }
 
-pub(super) fn replies<E>() -> [Reply<E>; 8] {
+pub(super) fn replies<E>() -> [Reply<E>; 9] {
+    let forecast = Forecast {
+        defaults: Some(defaults()),
+        entries_count: 4,
+        outcomes_count: 5,
+        idleness: Idleness::DeletedIn(6),
+        ..Forecast::default()
+    };
     let snoozed = JobState::Snoozed { deliveries: 2, due_in_ms: 30, reason: "later".into() };
     [
         Reply::Jobs(JobStates { states: vec![snoozed], keeps_outcomes: false }),
@@ -74,6 +103,7 @@ pub(super) fn replies<E>() -> [Reply<E>; 8] {
         Reply::Refused(Refusal::RedriveTooLarge),
         Reply::Refused(Refusal::DeletionTooWide),
         Reply::Refused(Refusal::TooMuchWork),
+        Reply::Forecast(forecast.into()),
         Reply::Erased(
             Erased { ids: vec![EntryId::new(1, 2)], results_count: 5, next: Some(position()) }
                 .into(),

@@ -47,17 +47,21 @@ impl Words {
     pub(super) fn defaults(&mut self) -> Command {
         let mut defaults = Defaults { revision: self.number(), prefixes: Vec::new() };
         while !self.is_empty() {
-            defaults.prefixes.push(PrefixDefaults {
-                prefix: self.bytes(),
-                retention: self.limits_kept(),
-                idle_ms: self.after("idle", Self::number),
-            });
+            defaults.prefixes.push(self.prefix_defaults());
         }
         Command::Shard(ShardCommand::SetDefaults(defaults))
     }
 
+    pub(super) fn prefix_defaults(&mut self) -> PrefixDefaults {
+        PrefixDefaults {
+            prefix: self.bytes(),
+            retention: self.limits_kept(),
+            idle_ms: self.after("idle", Self::number),
+        }
+    }
+
     /// `keepms 100 keepbytes 1000 keeplen 10`, in this order.
-    fn limits_kept(&mut self) -> Retention {
+    pub(super) fn limits_kept(&mut self) -> Retention {
         Retention {
             age_ms: self.after("keepms", Self::number),
             bytes: self.after("keepbytes", Self::number),
