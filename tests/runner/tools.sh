@@ -81,6 +81,7 @@ install_tools() {
     if [ -n "${WEIR_TEST_LONG:-}" ]; then
         install_compared
         install_proxies
+        install_programs firefox-esr:firefox-esr
         libraries=()
     fi
     installing "redis-py and Valkey below $cache" python_libraries

@@ -1,9 +1,9 @@
-// What the console's tests and its screenshot share: Chromium, a visitor's steps, and the check of accessibility.
+// What the console's tests and its screenshot share: the browser, a visitor's steps, and the check of accessibility.
 const assert = require("node:assert/strict");
 const { existsSync } = require("node:fs");
 const path = require("node:path");
 const axe = require("axe-core");
-const { chromium } = require("playwright-core");
+const { chromium, firefox } = require("playwright-core");
 
 /** @typedef {import("playwright-core").Page} Page */
 /** @typedef {import("playwright-core").Locator} Locator */
@@ -25,12 +25,22 @@ const CHROMIUM_ARGUMENTS = [
   "--no-proxy-server",
 ];
 
-/** @returns {string} */
-function findChromium() {
+/** Firefox resolves no name at all. */
+const FIREFOX_PREFERENCES = { "network.dns.disabled": true, "network.proxy.type": 0 };
+
+/**
+ * @param {string} program `chromium`, or one of Firefox
+ * @returns {Promise<import("playwright-core").Browser>}
+ */
+function launch(program) {
   const directories = (process.env.PATH ?? "").split(path.delimiter);
-  const found = directories.map((directory) => path.join(directory, "chromium")).find(existsSync);
-  assert.ok(found, "there is no `chromium` on the PATH");
-  return found;
+  const executablePath = directories.map((directory) => path.join(directory, program)).find(existsSync);
+  assert.ok(executablePath, `there is no ${program} on the PATH`);
+  if (program === "chromium") {
+    return chromium.launch({ executablePath, args: CHROMIUM_ARGUMENTS });
+  }
+  // This channel drives an unmodified Firefox.
+  return firefox.launch({ channel: "moz-firefox", executablePath, firefoxUserPrefs: FIREFOX_PREFERENCES });
 }
 
 /**
@@ -60,10 +70,11 @@ function collectFaults(page) {
  * Runs steps one after the other in a new page. If one fails, prints its name and what the page says.
  * @param {import("playwright-core").BrowserContextOptions} options
  * @param {((page: Page) => Promise<void>)[]} steps
+ * @param {string} program
  * @returns {Promise<void>}
  */
-async function browse(options, steps) {
-  const browser = await chromium.launch({ executablePath: findChromium(), args: CHROMIUM_ARGUMENTS });
+async function browse(options, steps, program = "chromium") {
+  const browser = await launch(program);
   try {
     const page = await browser.newPage(options);
     const faults = collectFaults(page);

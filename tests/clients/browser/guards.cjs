@@ -116,6 +116,7 @@ async function aStreamIsMadeAndFilled(page) {
   await page.locator("#figures div", { hasText: /Oldest entry.*(just now|ago)/ }).waitFor();
   await submit(page, "Retention", { Age: "7" });
   await see(page, "a time with its unit");
+  assert.equal(await page.getByLabel("Age", { exact: true }).inputValue(), "7");
 }
 
 /** @param {Page} page */
@@ -159,11 +160,19 @@ async function aGroupIsSteered(page) {
   await press(page, "Requeue selected");
   await see(page, "It is back in the queue; the next consumer that reads gets it.");
   await submit(page, "Edit the policy", { "Retry delays": "1s, 1m" });
+  await checkAccessibility(page);
+  await press(page, "Confirm");
   await see(page, "back-off 1s, 1m");
 }
 
 /** @param {Page} page */
 async function allDeadLettersAreRedriven(page) {
+  await page.goto(proxied("dead-letters?key={orders}:dead"));
+  await checkAccessibility(page);
+  // The text counts although it was never sent as a search.
+  await page.getByLabel("Search in fields").fill("weir-id=600-0");
+  await press(page, "Delete all matches");
+  await see(page, "1 dead letter");
   await page.goto(proxied("dead-letters?key={orders}:dead"));
   await press(page, "Redrive all matches");
   await press(page, "Confirm");

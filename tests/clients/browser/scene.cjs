@@ -64,6 +64,9 @@ async function redriveIt(page) {
   await page.locator("#story", { hasText: metadata }).waitFor();
   await checkAccessibility(page);
   await press(page, "Redrive");
+  await see(page, "billing of orders: 1");
+  await checkAccessibility(page);
+  await press(page, "Confirm");
   await see(page, "Redrove 1 entry.");
   await checkAccessibility(page);
   await page.goto(order);

@@ -3,7 +3,9 @@
 
 mod changes;
 mod export;
+mod forms;
 mod history;
+mod listing;
 mod login;
 mod pages;
 mod scan;
@@ -168,7 +170,16 @@ impl Console {
         };
         let (_, diagnosis) = self.site.survey().await;
         let problems = visit.client.shown(&diagnosis.problems);
-        let page = shown.unwrap_or_else(|failure| failed(&failure, &problems));
+        let page = shown.unwrap_or_else(|failure| {
+            let page = failed(&failure, &problems);
+            let may_pass =
+                page.status.is_server_error() || page.status == StatusCode::TOO_MANY_REQUESTS;
+            match task {
+                Task::Show(_) => page.live(may_pass),
+                Task::Change => page.standing_for(Link::to(View::Overview)),
+                Task::Export => page,
+            }
+        });
         let visitor = visitor(visit, known_by);
         let problems_count = page.problems_count.unwrap_or(problems.len());
         respond(&page, &Frame { visitor, problems_count, done, ..self.frame() })
@@ -205,15 +216,11 @@ impl Console {
         let form = with_form(Params::of_query(Some(query)), &received.bytes)?;
         let view = form.get("page").and_then(View::of_word).unwrap_or(View::Overview);
         let query = form.get("query").unwrap_or_default();
+        let link = Link::to(view).with_all(Params::of_query(Some(query)).iter());
         let Some(cookie) = login.log_in(&form) else {
-            return Ok(self.to_stranger(&login::form(
-                view,
-                query,
-                Some("Wrong user or password."),
-            )));
+            let page = login::form(view, query, Some("Wrong user or password."));
+            return Ok(self.to_stranger(&page.standing_for(link)));
         };
-        let params = Params::of_query(Some(query));
-        let link = params.iter().fold(Link::to(view), |link, (name, value)| link.with(name, value));
         Ok(go_with_cookie(&link, cookie))
     }
 
@@ -274,7 +281,7 @@ fn login_before(task: Task, query: &str) -> Page {
         Task::Export => login::form(View::Stream, query, None),
         Task::Change => {
             let notice = "You are not logged in, so nothing was changed. Log in and try again.";
-            login::form(View::Overview, "", Some(notice))
+            login::form(View::Overview, "", Some(notice)).standing_for(Link::to(View::Overview))
         }
     }
 }

@@ -30,10 +30,15 @@ impl Params {
         self.iter().filter(move |(other, _)| *other == name).map(|(_, value)| value)
     }
 
+    /// The first value of the parameter `name`, even if it is empty.
+    pub(super) fn first(&self, name: &str) -> Option<&str> {
+        self.iter().find(|(other, _)| *other == name).map(|(_, value)| value)
+    }
+
     /// The first value of the parameter `name`. An empty value counts as missing, since forms also send
     /// the fields that were left blank.
     pub(super) fn get(&self, name: &'static str) -> Option<&str> {
-        self.all(name).next().filter(|value| !value.is_empty())
+        self.first(name).filter(|value| !value.is_empty())
     }
 
     pub(super) fn has(&self, name: &'static str) -> bool {
@@ -47,7 +52,7 @@ impl Params {
 
     /// A parameter that is true or false. It is false if it is missing.
     pub(super) fn flag(&self, name: &'static str) -> Result<bool, CallFailure> {
-        match self.all(name).next() {
+        match self.first(name) {
             None | Some("false" | "0") => Ok(false),
             Some("true" | "1") => Ok(true),
             Some(other) => Err(invalid(name, other, "true or false")),
@@ -55,14 +60,16 @@ impl Params {
     }
 
     pub(super) fn number(&self, name: &'static str) -> Result<Option<u64>, CallFailure> {
-        let parse =
-            |text: &str| text.trim().parse().map_err(|_| invalid(name, text, "a whole number"));
-        self.get(name).map(parse).transpose()
+        self.get(name).map(|text| number(name, text)).transpose()
     }
 
     pub(super) fn id(&self, name: &'static str) -> Result<Option<EntryId>, CallFailure> {
         self.get(name).map(|text| id(name, text)).transpose()
     }
+}
+
+pub(super) fn number(what: &str, text: &str) -> Result<u64, CallFailure> {
+    text.trim().parse().map_err(|_| invalid(what, text, "a whole number"))
 }
 
 /// Parses `MS-SEQ`, or `MS` for `MS-0`. An error names `what`.

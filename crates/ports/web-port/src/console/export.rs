@@ -6,12 +6,14 @@ use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use base::EntryId;
+use bytes::Bytes;
 use futures::stream;
 use port_common::backend::Backend;
 use port_common::entry_json;
 use port_common::failure::CallFailure;
 use port_common::range::Cursor;
 use port_common::rights::Operation;
+use port_common::search::{Search, Selection};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::scan::Filter;
@@ -22,7 +24,10 @@ const FILE_NAME_BYTES_MAX: usize = 100;
 /// A running export. It is dropped when its client disconnects.
 struct Export {
     backend: Backend,
-    cursor: Cursor,
+    key: Bytes,
+    search: Search,
+    /// The stream's last id at the beginning.
+    last_id: EntryId,
     filter: Filter,
     _place: OwnedSemaphorePermit,
 }
@@ -31,12 +36,19 @@ pub(super) async fn download(visit: &Visit<'_>) -> Result<Response, CallFailure>
     let key = visit.name("key")?;
     let backend = visit.client.doing(Operation::Range)?;
     let place = visit.site.take_place()?;
-    let from = visit.place("from")?.unwrap_or(EntryId::MIN);
+    let range = visit.range()?;
     // Otherwise the export of a busy stream might never end.
-    let last = backend.last_id(&key).await?;
-    let until = visit.place("until")?.map_or(last, |until| until.min(last));
-    let cursor = Cursor::new(key.clone(), Some(from), until);
-    let export = Export { backend, cursor, filter: visit.filter(), _place: place };
+    let last_id = backend.last_id(&key).await?;
+    let cursor = Cursor::new(key.clone(), Some(*range.start()), last_id.min(*range.end()));
+    let search = Search::new(cursor, Selection::default(), None);
+    let export = Export {
+        backend,
+        key: key.clone(),
+        search,
+        last_id,
+        filter: visit.filter(),
+        _place: place,
+    };
     let headers = [
         (header::CONTENT_TYPE, "application/x-ndjson".to_owned()),
         (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{}\"", file_name(&key))),
@@ -52,13 +64,21 @@ impl Export {
         // A search without matches writes nothing. Then hyper notices that the client has gone only
         // while the body is pending.
         tokio::task::yield_now().await;
-        let read = self.cursor.read(&self.backend).await;
-        let entries = read.map_err(|failure| io::Error::other(failure.message()))?;
-        if entries.is_empty() {
-            return Ok(None);
+        let failed = |failure: CallFailure| io::Error::other(failure.message());
+        let has_begun = self.search.examined.count > 0;
+        let Some(page) = self.search.read(&self.backend).await.map_err(failed)? else {
+            let is_deleted = self.backend.last_id(&self.key).await.map_err(failed)? < self.last_id;
+            return if is_deleted {
+                Err(io::Error::other("the stream was deleted during its export"))
+            } else {
+                Ok(None)
+            };
+        };
+        if has_begun && page.trimmed_id.is_some() {
+            return Err(io::Error::other("a trim has overtaken the export"));
         }
         let mut lines = String::new();
-        for entry in &entries {
+        for entry in &page.entries {
             if entry.fields.as_ref().is_some_and(|fields| self.filter.matches(fields)) {
                 lines += &entry_json::line_of(entry);
                 lines.push('\n');

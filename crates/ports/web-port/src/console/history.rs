@@ -22,6 +22,13 @@ const GAP_MAX: Duration = Duration::from_secs(10);
 /// The most groups for which lag samples are kept.
 const TRENDS_MAX: usize = 100;
 
+/// A group that delivers as fast as its RATE allows is at that limit only most of the time. Once it is seen there, it counts
+/// as being there for this long.
+const AT_RATE_FOR: Duration = Duration::from_secs(15);
+
+/// The most groups of which that is remembered.
+const AT_RATE_MAX: usize = 1000;
+
 /// A callback that returns this node's own metrics. It may block.
 pub(crate) type OwnFigures = Arc<dyn Fn() -> Option<Figures> + Send + Sync>;
 
@@ -45,9 +52,18 @@ pub(super) struct History {
     own: OwnFigures,
     /// Locked while a sample is taken, so that visitors wait for the same one.
     cluster: tokio::sync::Mutex<Cluster>,
-    /// The lag samples of each group. The key is a digest of the stream's and the group's names, which may be
-    /// long.
-    trends: Mutex<BTreeMap<[u8; 20], Timed<u64>>>,
+    /// The lag samples of each group.
+    trends: Mutex<BTreeMap<GroupDigest, Timed<u64>>>,
+    /// When each group was last seen at its RATE.
+    at_rate: Mutex<BTreeMap<GroupDigest, Duration>>,
+}
+
+/// Stands for the names of a stream and its group, which may be long.
+type GroupDigest = [u8; 20];
+
+fn digest_of(key: &[u8], group: &[u8]) -> GroupDigest {
+    let digest = |bytes: &[u8]| sha1_smol::Sha1::from(bytes).digest().bytes();
+    digest(&[digest(key), digest(group)].concat())
 }
 
 #[derive(Default)]
@@ -69,7 +85,12 @@ struct Timed<T>(VecDeque<(Duration, T)>);
 
 impl History {
     pub(super) fn new(own: OwnFigures) -> Self {
-        Self { own, cluster: tokio::sync::Mutex::default(), trends: Mutex::default() }
+        Self {
+            own,
+            cluster: tokio::sync::Mutex::default(),
+            trends: Mutex::default(),
+            at_rate: Mutex::default(),
+        }
     }
 
     pub(super) async fn sample(&self, site: &Site) -> (Arc<Nodes>, Aged<Rates>) {
@@ -96,10 +117,20 @@ impl History {
         nodes
     }
 
+    /// Records whether a group is at its RATE now, and returns whether it was lately.
+    pub(super) fn is_at_rate(&self, key: &[u8], group: &[u8], is_now: bool, now: Duration) -> bool {
+        let name = digest_of(key, group);
+        let mut seen = self.at_rate.lock();
+        seen.retain(|_, at| now.saturating_sub(*at) < AT_RATE_FOR);
+        if is_now && (seen.len() < AT_RATE_MAX || seen.contains_key(&name)) {
+            seen.insert(name, now);
+        }
+        is_now || seen.contains_key(&name)
+    }
+
     /// Records a sample of a consumer group's lag, and returns the group's samples of the last minute.
     pub(super) fn trend(&self, key: &[u8], group: &[u8], lag: u64, now: Duration) -> Aged<u64> {
-        let digest = |bytes: &[u8]| sha1_smol::Sha1::from(bytes).digest().bytes();
-        let name = digest(&[digest(key), digest(group)].concat());
+        let name = digest_of(key, group);
         let mut trends = self.trends.lock();
         trends.retain(|_, it| it.0.back().is_some_and(|(at, _)| now - *at < WINDOW));
         if trends.len() >= TRENDS_MAX && !trends.contains_key(&name) {

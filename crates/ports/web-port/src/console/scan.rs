@@ -1,6 +1,7 @@
 //! Searches the entries of a stream within a budget, and says where to continue.
 
 use base::EntryId;
+use bytes::Bytes;
 use port_common::backend::Backend;
 use port_common::failure::CallFailure;
 use port_common::range::Cursor;
@@ -8,13 +9,16 @@ use port_common::search::{self, Examined};
 use streams::{DeadLetterMetadata, Texts};
 
 use super::view::{names, reasons};
+use crate::params::Params;
 
-/// The conditions that an entry must meet in a search. The default matches every entry.
-#[derive(Default)]
+/// The conditions that an entry must meet in a search.
 pub(super) struct Filter {
-    text: Option<search::Filter>,
-    /// The reason of a dead letter, as [`names::short`] shows it.
-    reason: Option<String>,
+    /// The text as the user has typed it, and the search for it.
+    text: Option<(String, search::Filter)>,
+    /// The [headline](reasons::headline) of a dead letter's reason.
+    reason: Option<Bytes>,
+    /// The stream and the group that have given up a dead letter.
+    origin: Option<(Bytes, Bytes)>,
 }
 
 #[derive(Default)]
@@ -26,18 +30,46 @@ pub(super) struct Scanned {
 }
 
 impl Filter {
-    pub(super) fn new(text: Option<&str>, reason: Option<&str>) -> Self {
-        let text = text.and_then(|it| search::Filter::new(&names::bytes(it.trim())));
-        Self { text, reason: reason.map(str::to_owned) }
+    /// The parameters that make a filter.
+    pub(super) const PARAMS: [&str; 4] = ["q", "reason", "source", "group"];
+
+    pub(super) fn of(params: &Params) -> Self {
+        let name = |param| params.first(param).map(names::bytes);
+        let text = params.first("q").unwrap_or_default().trim();
+        let text = search::Filter::new(&names::bytes(text)).map(|it| (text.to_owned(), it));
+        Self { text, reason: name("reason"), origin: name("source").zip(name("group")) }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.text.is_none() && self.reason.is_none() && self.origin.is_none()
+    }
+
+    pub(super) fn with_any_reason(self) -> Self {
+        Self { reason: None, ..self }
     }
 
     pub(super) fn matches(&self, fields: &Texts) -> bool {
-        let has_reason = |reason: &String| {
-            DeadLetterMetadata::of(fields)
-                .is_some_and(|it| reasons::headline(&it.reason) == *reason)
+        let fits = |letter: DeadLetterMetadata| {
+            self.reason.as_ref().is_none_or(|it| reasons::headline(&letter.reason) == *it)
+                && self
+                    .origin
+                    .as_ref()
+                    .is_none_or(|(key, group)| *key == letter.stream && *group == letter.group)
         };
-        self.text.as_ref().is_none_or(|it| it.matches(fields))
-            && self.reason.as_ref().is_none_or(has_reason)
+        let needs_letter = self.reason.is_some() || self.origin.is_some();
+        self.text.as_ref().is_none_or(|(_, it)| it.matches(fields))
+            && (!needs_letter || DeadLetterMetadata::of(fields).is_some_and(fits))
+    }
+
+    /// Each condition in words.
+    pub(super) fn conditions(&self) -> impl Iterator<Item = String> {
+        let origin = self.origin.as_ref().map(|(key, group)| {
+            format!("given up by {} of {}", names::short(group), names::short(key))
+        });
+        let reason =
+            self.reason.as_ref().map(|it| format!("with the reason “{}”", names::prose(it)));
+        let text = self.text.as_ref().map(|(text, _)| format!("with the text “{text}”"));
+        [origin, reason, text].into_iter().flatten()
     }
 }
 

@@ -1,5 +1,7 @@
 //! `Visit`: one request of a caller whom the console has admitted.
 
+use std::ops::RangeInclusive;
+
 use base::{EntryId, Feature};
 use bytes::Bytes;
 use maud::Markup;
@@ -28,7 +30,7 @@ impl Visit<'_> {
     /// empty, as in Redis.
     pub(super) fn name(&self, param: &'static str) -> Result<Bytes, CallFailure> {
         let missing = || CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"));
-        self.params.all(param).next().map(names::bytes).ok_or_else(missing)
+        self.params.first(param).map(names::bytes).ok_or_else(missing)
     }
 
     /// Whether the cluster's format version supports a feature. Pages offer only supported features.
@@ -39,6 +41,16 @@ impl Visit<'_> {
     /// Parses the request parameter `param` as a position in a stream, given as an entry id or a time.
     pub(super) fn place(&self, param: &'static str) -> Result<Option<EntryId>, CallFailure> {
         self.params.get(param).map(|text| units::parse_place(param, text, self.now_ms)).transpose()
+    }
+
+    /// The ids that the parameters `from` and `until` allow.
+    pub(super) fn range(&self) -> Result<RangeInclusive<EntryId>, CallFailure> {
+        let from = self.place("from")?.unwrap_or(EntryId::MIN);
+        let Some(text) = self.params.get("until") else { return Ok(from..=EntryId::MAX) };
+        match units::parse_end("until", text, self.now_ms)? {
+            until if until < from => Err(params::invalid("until", text, "later than `from`")),
+            until => Ok(from..=until),
+        }
     }
 
     /// The ids of the entries that a form acts on: the entry whose own button was pressed, or else the
@@ -55,12 +67,17 @@ impl Visit<'_> {
     }
 
     pub(super) fn filter(&self) -> Filter {
-        Filter::new(self.params.get("q"), self.params.get("reason"))
+        Filter::of(&self.params)
     }
 
     /// A link with the parameters of [`Visit::filter`].
     pub(super) fn filtered(&self, link: Link) -> Link {
-        link.with_some("q", self.params.get("q")).with_some("reason", self.params.get("reason"))
+        self.repeating(link, &Filter::PARAMS)
+    }
+
+    /// A link with those of the parameters `names` that this request has.
+    pub(super) fn repeating(&self, link: Link, names: &[&'static str]) -> Link {
+        link.with_all(names.iter().filter_map(|name| Some((*name, self.params.first(name)?))))
     }
 
     /// The start of a `redis-cli` command line, with this node's host and port.

@@ -10,7 +10,7 @@ use crate::deployment::dev::Dev;
 
 const HOSTILE: &str = "\"><script>alert(1)</script>";
 
-fn browse(script: &str, args: [&str; 2]) {
+fn browse(script: &str, args: &[&str]) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/browser").join(script);
     let mut node = Command::new("node");
     let output =
@@ -26,7 +26,7 @@ fn a_newcomer_sees_entries_flow_kills_a_node_and_redrives_a_failed_order() {
     let dir = tempfile::tempdir().unwrap();
     let ports = Ports::take(3).unwrap();
     let dev = Dev::start(&dir.path().join("data"), &ports, &["--sample"]);
-    browse("scene.cjs", [&dev.node(0, "console"), &dev.pids()[1].as_raw_nonzero().to_string()]);
+    browse("scene.cjs", &[&dev.node(0, "console"), &dev.pids()[1].as_raw_nonzero().to_string()]);
 }
 
 #[test]
@@ -48,16 +48,38 @@ fn names_stay_text_users_keep_to_their_rights_and_other_sites_change_nothing() {
     ];
     client.ask_all(lines.map(str::to_owned)).unwrap();
 
-    browse("guards.cjs", [&node.http(), &deployment.login().password.unwrap()]);
+    browse("guards.cjs", &[&node.http(), &deployment.login().password.unwrap()]);
 
     let left = ["XLEN orders", "XLEN {orders}:dead", "EXISTS made"].map(|line| client.text(line));
     assert_eq!(left, [":600", ":0", ":0"]);
     for line in [
-        r#"action="stream trim made to 2 entries" result="OK""#,
+        r#"action="stream trim made before "#,
         r#"action="stream delete made" result="OK""#,
         r#"action="redrive {orders}:dead 250 ids, "#,
     ] {
         deployment.wait_logged(0, line).unwrap();
+    }
+}
+
+fn follow_live_pages(browser: &str) {
+    let (cluster, _) = super::one_node("");
+    let lines =
+        ["XADD jobs 1 n 1", "XGROUP CREATE jobs g 0", "XREADGROUP GROUP g ann STREAMS jobs >"];
+    cluster.client(0).ask_all(lines.map(str::to_owned)).unwrap();
+    browse("live.cjs", &[&cluster.nodes[0].http(), browser]);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_live_page_keeps_its_place_marks_its_gaps_and_goes_on() {
+    follow_live_pages("chromium");
+}
+
+mod long {
+    #[test]
+    #[ignore = "needs Firefox"]
+    fn live_pages_also_work_in_firefox() {
+        super::follow_live_pages("firefox-esr");
     }
 }
 

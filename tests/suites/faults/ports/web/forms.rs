@@ -8,13 +8,13 @@ use tests::wait;
 use super::{ENABLED, curl};
 
 /// One node. The group `g` of the stream `s` has got 1-0, and given up 2-0.
-struct Console {
-    cluster: Cluster,
-    client: Client,
+pub(super) struct Console {
+    pub(super) cluster: Cluster,
+    pub(super) client: Client,
 }
 
 impl Console {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let cluster = Cluster::start(&Options::one_node().with(ENABLED)).unwrap();
         let mut client = cluster.client(0);
         let lines = [
@@ -30,22 +30,35 @@ impl Console {
         Self { cluster, client }
     }
 
+    pub(super) fn ask_all(&mut self, lines: impl IntoIterator<Item = impl ToString>) {
+        self.client.ask_all(lines.into_iter().map(|it| it.to_string())).unwrap();
+    }
+
+    pub(super) fn url(&self, path: &str) -> String {
+        format!("http://{}/{path}", self.cluster.nodes[0].http())
+    }
+
     /// The status code and the page, after a redirect if there is one.
-    fn post_as(&self, login: &str, form: &str) -> (u16, String) {
-        let url = format!("http://{}/change", self.cluster.nodes[0].http());
-        curl(&["--location", "--user", login, "--data", form, &url])
+    pub(super) fn post_as(&self, login: &str, form: &str) -> (u16, String) {
+        curl(&["--location", "--user", login, "--data", form, &self.url("change")])
     }
 
     #[track_caller]
-    fn assert_says(&self, form: &str, code: u16, words: &str) -> String {
+    pub(super) fn assert_says(&self, form: &str, code: u16, words: &str) -> String {
         let (found, page) = self.post_as("default:", form);
         assert!(found == code && page.contains(words), "{form}: {found} {page}");
         page
     }
 
+    /// Sends a form, and confirms its question.
     #[track_caller]
-    fn assert_shows(&self, path: &str, words: &str) -> String {
-        let (code, page) = curl(&[&format!("http://{}/{path}", self.cluster.nodes[0].http())]);
+    pub(super) fn confirm(&self, form: &str, words: &str) -> String {
+        self.assert_says(&confirmed(&self.assert_says(form, 202, "Are you sure?")), 200, words)
+    }
+
+    #[track_caller]
+    pub(super) fn assert_shows(&self, path: &str, words: &str) -> String {
+        let (code, page) = curl(&[&self.url(path)]);
         assert!(code == 200 && page.contains(words), "{path}: {code} {page}");
         page
     }
@@ -61,14 +74,18 @@ impl Console {
     }
 }
 
-/// The form that a question's button sends. Its values must need no escaping.
-fn confirmed(page: &str) -> String {
-    let inputs = page.split("<input type=\"hidden\" name=\"").skip(1);
+/// What the first form of a part of a page sends, such as that of a question. Its values must need no escaping.
+pub(super) fn confirmed(page: &str) -> String {
+    let form = page.split("</form>").next().unwrap();
     let field = |input: &str| {
-        let texts: Vec<&str> = input.split('"').collect();
-        format!("{}={}", texts[0], texts[2])
+        let input = input.split('>').next()?;
+        let attribute = |name: &str| input.split(&format!(" {name}=\"")).nth(1)?.split('"').next();
+        let is_sent = attribute("type") != Some("checkbox") || input.ends_with(" checked");
+        is_sent.then(|| {
+            format!("{}={}", attribute("name").unwrap(), attribute("value").unwrap_or_default())
+        })
     };
-    inputs.map(field).collect::<Vec<_>>().join("&")
+    form.split("<input").skip(1).filter_map(field).collect::<Vec<_>>().join("&")
 }
 
 #[test]
@@ -97,10 +114,22 @@ fn a_slip_is_named_and_changes_nothing() {
         (r#"action=append&key=s&due=2020-01-01&fields={"n":1}"#, 400, "later than"),
         (r#"action=append&key=s&due=1h&fields=[{"n":1},{"n":2}]"#, 400, "one entry at a time"),
         ("action=unschedule&key=s&name=n&confirmed=1", 200, "no longer scheduled"),
-        ("action=pause&key=s&group=g&for=0s", 400, "empty for no end"),
+        ("action=pause&key=s&group=g&for=0s", 400, "“For” is &quot;0s&quot;"),
         ("action=policy&key=s&group=g&jitter_percent=101", 400, "at most 100"),
         ("action=defaults&prefix=s*&length=1", 400, "not a pattern"),
-        ("action=defaults&prefix=s&idle=0s", 400, "empty for never"),
+        ("action=defaults&prefix=s&idle=0s", 400, "empty for no limit"),
+        (
+            "action=policy&key=s&group=g&rate_deliveries=5",
+            400,
+            "“Rate limit: deliveries” and “Rate limit: time window”",
+        ),
+        (
+            "action=policy&key=s&group=g&deliveries_max=many&backoff=7s",
+            400,
+            r#"name="backoff" value="7s""#,
+        ),
+        ("action=append&key=s&fields={oops", 400, "{oops</textarea>"),
+        ("action=retention&key=s&age=1h&was_age=1h", 200, "nothing was changed"),
         ("action=defaults&prefix=s&idle=6m", 202, "after 6 min without"),
         (&crowded, 400, "at most 1100"),
     ] {
@@ -132,14 +161,15 @@ fn a_form_that_is_sent_twice_appends_once() {
 fn what_is_confirmed_is_what_was_asked_and_is_audited_in_plain_words() {
     let console = Console::start();
     let question = console.assert_says("action=trim&key=s&before=1h", 202, "Are you sure?");
-    let id = question.split("of s before ").nth(1).unwrap().split(' ').next().unwrap();
+    // The stream ends before that time.
+    let id = "2-1";
     console.assert_says(&confirmed(&question), 200, "Removed 2 entries");
     console.wait_audited(&format!("stream trim s before {id}"), "OK");
 
     console.assert_says("action=seek&key=s&group=g&to=end&confirmed=1", 200, "Saved.");
     console.wait_audited("group seek s g to the end", "OK");
-    console.assert_says("action=policy&key=s&group=g&backoff=1s,2s&protect=1", 200, "Saved.");
-    console.wait_audited("group policy s g backoff_ms=1000,2000 protect", "OK");
+    console.confirm("action=policy&key=s&group=g&backoff=1s,2s&was_protect=1", "Saved.");
+    console.wait_audited("group policy s g backoff_ms=1000,2000 protect=none", "OK");
     let discard = "action=discard-all&key={s}:dead&until=9999999999999-0&confirmed=1";
     console.assert_says(discard, 200, "Removed 1 entry");
 
@@ -175,7 +205,7 @@ fn an_entry_is_scheduled_once_and_can_be_cancelled() {
 
     console.client.ask("XSCHEDULE s IN 3600000 NAME soon n 4");
     console.assert_shows("stream?key=s", "soon");
-    let question = console.assert_says("action=unschedule&key=s&name=soon", 202, "never appended");
+    let question = console.assert_says("action=unschedule&key=s&name=soon", 202, "Never appended");
     console.assert_says(&confirmed(&question), 200, "Cancelled");
     console.wait_audited("scheduled cancel s soon", "OK");
     assert!(!console.client.text("XSCHEDULED s").contains("soon"));
@@ -199,7 +229,7 @@ fn a_group_shows_what_holds_it_back_and_keeps_its_controls() {
     assert!(page.contains("ada") && page.contains(r#"name="order_by" value="user""#), "{page}");
     console.assert_shows("entry?key=o&id=2-0", "It waits behind entry");
 
-    console.assert_says("action=policy&key=o&group=g&ack_wait=1h", 200, "in order by user");
+    console.confirm("action=policy&key=o&group=g&ack_wait=1h", "in order by user");
     console.assert_says("action=policy&key=o&group=g&ack_wait=1h&order_by=", 202, "lose the order");
     console.assert_says("action=pause&key=o&group=g", 200, "until somebody resumes it");
     console.wait_audited("group pause o g", "OK");
@@ -222,7 +252,7 @@ fn defaults_are_confirmed_and_audited() {
     let console = Console::start();
     let set = "action=defaults&prefix=chat:&length=9&idle=30d";
     assert_eq!(console.post_as("viewer:v", set).0, 403);
-    let question = console.assert_says(set, 202, "keep 9 entries");
+    let question = console.assert_says(set, 202, "9 entries");
     console.assert_shows("defaults", "None.");
     console.assert_says(&confirmed(&question), 200, "30d</td>");
     console.wait_audited("defaults set chat: entries=9 idle_ms=2592000000", "OK");
@@ -251,6 +281,10 @@ fn a_group_shows_its_quotas_and_why_each_entry_waits() {
     console.assert_shows("entry?key=q&id=1-0", "&lt;b&gt;503");
     console.assert_shows("entry?key=q&id=2-0", "It waits behind entry");
     console.assert_shows("entry?key=q&id=3-0", "rate allows the next delivery in");
-    console.assert_says("action=policy&key=q&group=g&ack_wait=1h", 200, "in turns by user");
-    console.assert_says("action=policy&key=q&group=g&ack_wait=1h&fair_by=", 202, "at any rate");
+    console.confirm("action=policy&key=q&group=g&ack_wait=1h", "in turns by user");
+    console.assert_says(
+        "action=policy&key=q&group=g&rate_deliveries=&rate_window=",
+        202,
+        "at any rate",
+    );
 }

@@ -16,7 +16,7 @@ let isPressed = false;
  * @returns {boolean}
  */
 function isBeingFilledIn(part) {
-  return part.querySelector("details[open], input:focus, td input:checked") !== null;
+  return part.querySelector("details[open], input:not([type=checkbox]):focus, td input:checked") !== null;
 }
 
 /**
@@ -27,20 +27,26 @@ function isBeingFilledIn(part) {
 function isInUse(part) {
   const selection = getSelection();
   const isSelected = selection !== null && !selection.isCollapsed && selection.containsNode(part, true);
-  return isSelected || isBeingFilledIn(part) || part.querySelector(":focus-visible") !== null;
+  return isSelected || isBeingFilledIn(part);
 }
 
 /**
- * Replaces a part of the page, unless it is the same or in use.
+ * Replaces a part of the page, unless it is the same or in use. The keyboard's focus stays on its link or checkbox. It can't
+ * stay on a button, since the buttons of all rows are alike.
  * @param {Element} part
  * @param {Element} fresh
  * @returns {Element} the one of the two that is in the page afterwards
  */
 function update(part, fresh) {
-  if (isInUse(part) || part.isEqualNode(fresh)) {
+  const focused = part.querySelector(":focus-visible");
+  const twin = [...fresh.querySelectorAll("a, input")].find((element) => element.isEqualNode(focused));
+  if (isInUse(part) || part.isEqualNode(fresh) || (focused && !twin)) {
     return part;
   }
   part.replaceWith(fresh);
+  if (twin instanceof HTMLElement) {
+    twin.focus({ preventScroll: true });
+  }
   return fresh;
 }
 
@@ -85,6 +91,11 @@ async function refresh(main) {
     throw new Error("a proxy has answered in place of the node");
   }
   if (isPressed) {
+    return;
+  }
+  // A failure has passed, or the login has ended.
+  if (!freshMain.hasAttribute("data-live")) {
+    location.reload();
     return;
   }
   const who = document.getElementById("who");
@@ -143,6 +154,11 @@ addEventListener("keydown", ({ key }) => {
     form.querySelector("summary")?.focus();
   }
 });
+
+const address = document.querySelector("main")?.dataset.address;
+if (address) {
+  history.replaceState(null, "", address);
+}
 
 const live = document.querySelector("main[data-live]");
 if (live) {

@@ -13,11 +13,12 @@ use streams::command::{Command, SettlementCommand, StreamCommand};
 use streams::limits::REDRIVE_ENTRIES_MAX;
 use streams::{DeadLetterMetadata, Texts};
 
-use super::change::{Next, backend_for};
-use super::form;
+use super::change::{Change, Next, Preview, backend_for};
 use super::outcome::{self, Tally};
-use super::question::Question;
-use crate::console::scan::scan;
+use super::question::{Count, LETTERS, Question};
+use super::selection::Selection;
+use super::{entries, form};
+use crate::console::scan::{Filter, scan};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, Done, Endpoint, View};
@@ -32,18 +33,20 @@ pub(super) enum Bulk {
 }
 
 /// The parameters of a bulk change, which are the same in all its steps.
+#[derive(Clone)]
 struct Job<'a> {
     visit: &'a Visit<'a>,
     bulk: Bulk,
     key: Bytes,
-    /// The newest id when the list was shown. The job ends there, so an entry that fails again meanwhile is
-    /// not handled twice.
-    until: EntryId,
+    reader: Backend,
     add_missing: bool,
 }
 
 /// What the steps so far have done.
 struct BulkState {
+    /// The newest id when the question was asked. The job ends there, so it handles no letter that the user has not
+    /// confirmed, and none twice.
+    until: EntryId,
     /// The first id that no step has looked at; `None` at the end.
     next: Option<EntryId>,
     tally: Tally,
@@ -52,21 +55,26 @@ struct BulkState {
     total: u64,
 }
 
-pub(super) async fn step(visit: &Visit<'_>, bulk: Bulk) -> Result<Next, CallFailure> {
-    let job = Job::of(visit, bulk)?;
-    let writer = backend_for(visit, bulk.operation(), &job.command(Vec::new()))?;
+pub(super) fn step<'a>(visit: &'a Visit<'a>, bulk: Bulk) -> Result<Change<'a>, CallFailure> {
+    let key = visit.name("key")?;
     let reader = visit.client.doing(Operation::Range)?;
-    if let Some(page) = job.question().page(visit, &job.list()) {
-        return Ok(Next::Show(page));
-    }
-    let before = job.progress(&reader).await?;
-    match job.advance(&before, &reader, &writer).await {
-        Ok(after) if after.next.is_none() => Ok(Next::GoTo(job.result(&after))),
-        Ok(after) => Ok(Next::Show(job.page(&after, None))),
-        // The failure alone would hide what the earlier steps have changed.
-        Err(failure) if before.seen > 0 => Ok(Next::Show(job.page(&before, Some(&failure)))),
-        Err(failure) => Err(failure),
-    }
+    let job = Job { visit, bulk, key, reader, add_missing: visit.params.is_checked("add_missing") };
+    let writer = backend_for(visit, bulk.operation(), &job.command(Vec::new()))?;
+    Ok(Change::new(Preview::asks(&job.list(), job.clone().question()), async move {
+        let before = job.progress().await?;
+        match job.advance(&before, &writer).await {
+            Ok(after) if after.next.is_none() => Ok(Next::GoTo(job.result(&after))),
+            Ok(after) => Ok(Next::Show(job.page(&after, None))),
+            // The failure alone would hide what the earlier steps have changed.
+            Err(failure) if before.seen > 0 => Ok(Next::Show(job.page(&before, Some(&failure)))),
+            Err(failure) => Err(failure),
+        }
+    }))
+}
+
+/// Any stream can be opened as one of dead letters. Its ordinary entries must stay.
+fn is_selected(filter: &Filter, fields: &Texts) -> bool {
+    DeadLetterMetadata::of(fields).is_some() && filter.matches(fields)
 }
 
 impl Bulk {
@@ -99,13 +107,7 @@ impl Bulk {
     }
 }
 
-impl<'a> Job<'a> {
-    fn of(visit: &'a Visit<'a>, bulk: Bulk) -> Result<Self, CallFailure> {
-        let key = visit.name("key")?;
-        let until = visit.params.id("until")?.ok_or_else(|| form::missing("until"))?;
-        Ok(Self { visit, bulk, key, until, add_missing: visit.params.is_checked("add_missing") })
-    }
-
+impl Job<'_> {
     fn command(&self, ids: Vec<EntryId>) -> Command {
         let key = self.key.clone();
         match self.bulk {
@@ -120,26 +122,54 @@ impl<'a> Job<'a> {
         }
     }
 
-    fn question(&self) -> Question {
-        let verb = self.bulk.verb();
-        let mut text = format!("{verb} all dead letters of {}", names::short(&self.key));
-        for (what, param) in [("text", "q"), ("reason", "reason")] {
-            if let Some(value) = self.visit.params.get(param) {
-                text += &format!(" with the {what} \"{value}\"");
+    async fn question(self) -> Result<Question, CallFailure> {
+        let filter = self.visit.filter();
+        let until = self.reader.last_id(&self.key).await?;
+        let mut selection = Selection::default();
+        let count_and_skip = |fields: &Texts| {
+            if is_selected(&filter, fields) {
+                selection.add(fields);
             }
-        }
-        Question::new(text + "?")
+            false
+        };
+        let scanned = scan(
+            &self.reader,
+            Cursor::new(self.key.clone(), Some(EntryId::MIN), until),
+            1,
+            count_and_skip,
+        )
+        .await?;
+        let which =
+            if filter.is_empty() { "all dead letters" } else { "all matching dead letters" };
+        let (label, note) = match self.bulk {
+            Bulk::Redrive => ("To be redriven", Some(entries::redrive_note(self.add_missing))),
+            Bulk::Discard => ("Removed for good", None),
+        };
+        let ticked = "You have ticked rows, but this concerns all matches. To change only those rows, go back and use the button for the selected ones.";
+        let question =
+            Question::new(format!("{} {which} of {}?", self.bulk.verb(), names::short(&self.key)))
+                .listing("Only those", filter.conditions())
+                .counting(
+                    label,
+                    Count::of(selection.entries_count, scanned.next.is_some()),
+                    LETTERS,
+                )
+                .noting(self.visit.params.has("id").then_some(ticked))
+                .noting(note)
+                .pinning("until", until);
+        Ok(selection.name_origins(question))
     }
 
     /// Parses the job's progress from the form fields that [`Job::next_form`] wrote. At the first step, returns
     /// the initial state.
-    async fn progress(&self, reader: &Backend) -> Result<BulkState, CallFailure> {
+    async fn progress(&self) -> Result<BulkState, CallFailure> {
         let params = &self.visit.params;
         let total = match params.number("total")? {
             Some(total) => total,
-            None => reader.length(&self.key).await?,
+            None => self.reader.length(&self.key).await?,
         };
         Ok(BulkState {
+            until: params.id("until")?.ok_or_else(|| form::missing("until"))?,
             next: params.id("next")?.or(Some(EntryId::MIN)),
             tally: Tally::of_params(params),
             seen: params.number("seen")?.unwrap_or(0),
@@ -150,15 +180,13 @@ impl<'a> Job<'a> {
     async fn advance(
         &self,
         before: &BulkState,
-        reader: &Backend,
         writer: &Backend,
     ) -> Result<BulkState, CallFailure> {
         let filter = self.visit.filter();
-        // Any stream can be opened as one of dead letters. Its ordinary entries must stay.
-        let matches =
-            |fields: &Texts| DeadLetterMetadata::of(fields).is_some() && filter.matches(fields);
-        let cursor = Cursor::new(self.key.clone(), before.next, self.until);
-        let scanned = scan(reader, cursor, REDRIVE_ENTRIES_MAX as usize, matches).await?;
+        let cursor = Cursor::new(self.key.clone(), before.next, before.until);
+        let scanned =
+            scan(&self.reader, cursor, REDRIVE_ENTRIES_MAX as usize, |it| is_selected(&filter, it))
+                .await?;
         let ids: Vec<EntryId> = scanned.found.iter().map(|(id, _)| *id).collect();
         let mut tally = before.tally;
         if !ids.is_empty() {
@@ -166,7 +194,7 @@ impl<'a> Job<'a> {
             tally = tally.plus(Tally::of(&reply));
         }
         let seen = before.seen.saturating_add(scanned.examined.count);
-        Ok(BulkState { next: scanned.next, tally, seen, total: before.total })
+        Ok(BulkState { next: scanned.next, tally, seen, ..*before })
     }
 
     fn list(&self) -> Link {
@@ -179,7 +207,7 @@ impl<'a> Job<'a> {
 
     fn next_form(&self, progress: &BulkState) -> Link {
         let form = self.visit.filtered(Link::change(self.bulk.action(), &self.key));
-        let form = form.with("confirmed", 1).with("until", self.until);
+        let form = form.with("confirmed", 1).with("until", progress.until);
         let form = form.with_some("add_missing", self.add_missing.then_some(1));
         let form = form.with_some("next", progress.next);
         progress.tally.added_to(form).with("seen", progress.seen).with("total", progress.total)
@@ -206,7 +234,7 @@ impl<'a> Job<'a> {
             }
         };
         let title = format!("{} all matches", self.bulk.verb());
-        let mut page = Page::new(View::DeadLetters, title, body);
+        let mut page = Page::new(View::DeadLetters, title, body).standing_for(self.list());
         if let Some(failure) = failure {
             page.status = counted_status_of(failure);
         }

@@ -1,5 +1,6 @@
 //! Handles the console's forms that change single stream entries and dead letters.
 
+use base::EntryId;
 use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
 use port_common::backend::Backend;
@@ -11,10 +12,10 @@ use streams::command::{Command, ScheduleCommand, SettlementCommand, StreamComman
 use streams::limits::REDRIVE_ENTRIES_MAX;
 use streams::schedule::{Naming, Schedule};
 
-use super::change::{Change, Next};
+use super::change::{Change, Next, Preview, Write, finished};
 use super::form;
-use super::outcome::{self, Tally};
-use super::question::Question;
+use super::question::{Count, ENTRIES, LETTERS, Question, SCHEDULED};
+use super::selection::{self, Selection};
 use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
 use crate::console::view::{names, units};
@@ -23,18 +24,18 @@ use crate::console::visit::{self, Visit};
 /// The length of the name that a scheduled entry gets: `console:` and 64 bits of a digest.
 const NAME_BYTES: usize = 24;
 
-pub(super) async fn append(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+pub(super) fn append<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let json = visit.params.get("fields").unwrap_or_default();
     if let Some(due) = visit.params.get("due").filter(|due| due.trim() != "now") {
-        return schedule(visit, key, json, due)?.make(visit).await;
+        return schedule(visit, key, json, due)?.harmless(visit);
     }
     let backend = appender(visit, &key)?;
     let entries = Entries::of_json(json.as_bytes(), visit.site.settings.entry_bytes_max)?;
-    append_all(&backend, &key, entries.all, producer(visit, json)).await
+    Ok(Change::new(Preview::Harmless, append_all(backend, key, entries.all, producer(visit, json))))
 }
 
-fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Change, CallFailure> {
+fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Write, CallFailure> {
     let when = units::parse_when("due", due, visit.now_ms)?;
     let entries = Entries::of_json(json.as_bytes(), visit.site.settings.entry_bytes_max)?;
     let fields = entries.into_scheduled()?;
@@ -42,9 +43,8 @@ fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Chan
     let name = producer(visit, &format!("{due}\n{json}"));
     let name = name.map(|it| it.name.slice(..NAME_BYTES));
     let naming = name.map_or(Naming::Made, Naming::Given);
-    Ok(Change {
+    Ok(Write {
         operation: Operation::Schedule,
-        question: None,
         back: Link::scheduled(&key),
         command: Command::Schedule(ScheduleCommand::Add(Schedule {
             key,
@@ -57,21 +57,22 @@ fn schedule(visit: &Visit<'_>, key: Bytes, json: &str, due: &str) -> Result<Chan
     })
 }
 
-pub(super) fn unschedule(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+pub(super) fn unschedule<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let name = visit.name("name")?;
-    let question =
-        format!("Drop the scheduled entry {}? It is never appended.", names::short(&name));
-    Ok(Change {
-        operation: Operation::Unschedule,
-        question: Some(Question::new(question)),
-        back: Link::scheduled(&key),
-        command: Command::Schedule(ScheduleCommand::Remove { key, name }),
-        done: Done::Unscheduled,
-    })
+    let question = Question::new(format!(
+        "Cancel the scheduled entry {} of {}?",
+        names::short(&name),
+        names::short(&key)
+    ))
+    .counting("Never appended", Count::Exactly(1), SCHEDULED);
+    let back = Link::scheduled(&key);
+    let command = Command::Schedule(ScheduleCommand::Remove { key, name });
+    Write { operation: Operation::Unschedule, command, back, done: Done::Unscheduled }
+        .asking(visit, async |_| Ok(question))
 }
 
-pub(super) async fn resend(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+pub(super) async fn resend<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let id = form::selected(visit, 1)?[0];
     let backend = appender(visit, &key)?;
@@ -82,10 +83,11 @@ pub(super) async fn resend(visit: &Visit<'_>) -> Result<Next, CallFailure> {
     let name = names::short(&key);
     let text = format!("Append a copy of entry {id} to {name}? Every group gets it.");
     let question = Question::new(text).pinning("once", visit::new_form_id());
-    if let Some(page) = question.page(visit, &Link::entry(&key, id)) {
-        return Ok(Next::Show(page));
-    }
-    append_all(&backend, &key, vec![fields], producer(visit, &id.to_string())).await
+    let preview = Preview::asks(&Link::entry(&key, id), async { Ok(question) });
+    Ok(Change::new(
+        preview,
+        append_all(backend, key, vec![fields], producer(visit, &id.to_string())),
+    ))
 }
 
 fn appender(visit: &Visit<'_>, key: &Bytes) -> Result<Backend, CallFailure> {
@@ -107,16 +109,15 @@ fn producer(visit: &Visit<'_>, content: &str) -> Option<RequestName> {
 }
 
 async fn append_all(
-    backend: &Backend,
-    key: &Bytes,
+    backend: Backend,
+    key: Bytes,
     entries: Vec<Texts>,
     producer: Option<RequestName>,
 ) -> Result<Next, CallFailure> {
-    let answers = append::run(backend, key, entries, producer, None).await;
+    let answers = append::run(&backend, &key, entries, producer, None).await;
     let failures: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
     let Some(&failure) = failures.first() else {
-        let tally = Tally::changed(answers.len() as u64);
-        return Ok(Next::GoTo(outcome::link(Link::stream(key), Done::Appended, tally)));
+        return Ok(finished(Link::stream(&key), Done::Appended, answers.len() as u64));
     };
     let refused_count = failures.iter().filter(|it| it.outcome() == Outcome::None).count();
     if refused_count == answers.len() {
@@ -126,34 +127,80 @@ async fn append_all(
     }
 }
 
-pub(super) fn delete(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+pub(super) fn delete<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    remove(visit, Link::stream(&visit.name("key")?))
+}
+
+pub(super) fn discard<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    remove(visit, visit.filtered(Link::dead_letters(&visit.name("key")?)))
+}
+
+fn remove<'a>(visit: &'a Visit<'a>, back: Link) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let ids = form::selected(visit, ITEMS_MAX.into())?;
-    let entries = units::entries(ids.len() as u64);
-    let question = format!("Delete {entries} of {} for good?", names::short(&key));
-    Ok(Change {
-        operation: Operation::DeleteEntries,
-        question: Some(Question::new(question)),
-        back: Link::stream(&key),
-        command: Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None }),
-        done: Done::Removed,
-    })
+    let command = Command::Stream(StreamCommand::DeleteEntries {
+        key: key.clone(),
+        ids: ids.clone(),
+        references: None,
+    });
+    Write { operation: Operation::DeleteEntries, command, back, done: Done::Removed }.asking(
+        visit,
+        async move |backend| {
+            let selection = Selection::of_ids(&backend, &key, &ids).await?;
+            let question =
+                Question::new(format!("Delete the selected entries of {}?", names::short(&key)))
+                    .counting("Removed for good", Count::Exactly(selection.entries_count), ENTRIES);
+            let question = name_selected(visit, &key, &ids, &selection, question);
+            selection::name_busy_groups(visit, &key, ids[ids.len() - 1], question).await
+        },
+    )
 }
 
-pub(super) fn discard(visit: &Visit<'_>) -> Result<Change, CallFailure> {
-    let back = visit.filtered(Link::dead_letters(&visit.name("key")?));
-    Ok(Change { back, ..delete(visit)? })
-}
-
-pub(super) fn redrive(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+pub(super) fn redrive<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let ids = form::selected(visit, REDRIVE_ENTRIES_MAX)?;
     let add_missing = visit.params.is_checked("add_missing");
-    Ok(Change {
-        operation: Operation::Redrive,
-        question: None,
-        back: visit.filtered(Link::dead_letters(&key)),
-        command: Command::Settlement(SettlementCommand::Redrive { key, ids, add_missing }),
-        done: Done::Redriven,
-    })
+    let back = visit.filtered(Link::dead_letters(&key));
+    let command = Command::Settlement(SettlementCommand::Redrive {
+        key: key.clone(),
+        ids: ids.clone(),
+        add_missing,
+    });
+    Write { operation: Operation::Redrive, command, back, done: Done::Redriven }.asking(
+        visit,
+        async move |backend| {
+            let selection = Selection::of_ids(&backend, &key, &ids).await?;
+            let question = Question::new(format!(
+                "Redrive the selected dead letters of {}?",
+                names::short(&key)
+            ))
+            .counting("To be redriven", Count::Exactly(selection.letters_count()), LETTERS)
+            .noting([redrive_note(add_missing)]);
+            Ok(name_selected(visit, &key, &ids, &selection, question))
+        },
+    )
+}
+
+pub(super) fn redrive_note(add_missing: bool) -> &'static str {
+    if add_missing {
+        "An entry that its stream no longer has is appended anew. A dead letter stays if its group no longer exists."
+    } else {
+        "A dead letter stays if its entry or its group no longer exists."
+    }
+}
+
+fn name_selected(
+    visit: &Visit<'_>,
+    key: &[u8],
+    ids: &[EntryId],
+    selection: &Selection,
+    question: Question,
+) -> Question {
+    let question = question.listing("Selected", ids.iter().map(EntryId::to_string));
+    // The origins are among the fields of the entries.
+    if visit.client.may_use(Operation::Range, key) {
+        selection.name_origins(question)
+    } else {
+        question
+    }
 }

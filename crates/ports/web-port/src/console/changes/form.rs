@@ -5,9 +5,9 @@ use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::CallFailure;
 
-use crate::console::view::{names, units};
+use crate::console::view::{form, names};
 use crate::console::visit::Visit;
-use crate::params;
+use crate::params::{self, Params};
 
 pub(super) fn missing(param: &str) -> CallFailure {
     CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"))
@@ -20,22 +20,27 @@ pub(super) fn new_name(visit: &Visit<'_>, param: &'static str) -> Option<Bytes> 
     (!text.is_empty()).then(|| names::bytes(text))
 }
 
-/// Parses the form field `param` as a duration in milliseconds; `None` if it is empty. Zero is refused,
-/// because some users mean "at once" by it, and others "never".
-pub(super) fn span_above_zero(
-    visit: &Visit<'_>,
-    param: &'static str,
-    expected: &str,
+/// Parses a limit that the user has edited; 0 if it was emptied. A typed zero is refused, because some users mean "nothing" by
+/// it, and others "no limit".
+pub(super) fn edited_limit(
+    params: &Params,
+    param: &str,
+    parse: fn(&str, &str) -> Result<u64, CallFailure>,
 ) -> Result<Option<u64>, CallFailure> {
-    let Some(text) = visit.params.get(param) else { return Ok(None) };
-    match units::parse_ms(param, text)? {
-        0 => Err(params::invalid(param, text, expected)),
-        ms => Ok(Some(ms)),
-    }
+    let limit = |text: &str| match text {
+        "" => Ok(0),
+        _ => Some(parse(param, text)?)
+            .filter(|limit| *limit > 0)
+            .ok_or_else(|| params::invalid(param, text, "above 0, or empty for no limit")),
+    };
+    form::edited(params, param).map(limit).transpose()
 }
 
+/// The selected ids, each once.
 pub(super) fn selected(visit: &Visit<'_>, count_max: u64) -> Result<Vec<EntryId>, CallFailure> {
-    let ids = visit.selected()?;
+    let mut ids = visit.selected()?;
+    ids.sort_unstable();
+    ids.dedup();
     checks::at_most("the number of ids", ids.len() as u64, count_max)?;
     Ok(ids)
 }

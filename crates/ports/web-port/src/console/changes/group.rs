@@ -1,29 +1,56 @@
 //! Handles the console's forms that change a consumer group, its consumers and its pending entries.
 
+use std::collections::BTreeSet;
+
 use base::EntryId;
 use bytes::Bytes;
+use port_common::backend::Backend;
 use port_common::checks;
 use port_common::failure::{CallFailure, Code};
 use port_common::group::GroupCall;
 use port_common::limits::ITEMS_MAX;
-use port_common::policy::complete;
 use port_common::rights::Operation;
-use streams::Rules;
 use streams::command::{Command, GroupCommand, GroupStart, Nack, NackMode, SettlementCommand};
 use streams::controls::Pause;
 use streams::jobs::JobState;
-use streams::policy::Policy;
 
-use super::change::{Change, Next, backend_for};
+use super::change::{Change, Preview, Write, backend_for, finished};
 use super::form;
-use super::outcome::{self, Tally};
-use super::question::{self, Question};
+use super::question::{self, Count, JOBS, Question};
+use super::selection::read_all;
 use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
-use crate::console::view::{names, policy_form, units};
+use crate::console::view::{names, units};
 use crate::console::visit::Visit;
 
-pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+/// The group that a form names.
+#[derive(Clone)]
+struct Subject {
+    key: Bytes,
+    group: Bytes,
+}
+
+impl Subject {
+    fn of(visit: &Visit<'_>) -> Result<Self, CallFailure> {
+        Ok(Self { key: visit.name("key")?, group: visit.name("group")? })
+    }
+
+    fn name(&self) -> String {
+        format!("{} of {}", names::short(&self.group), names::short(&self.key))
+    }
+
+    fn write(
+        &self,
+        operation: Operation,
+        done: Done,
+        command: impl FnOnce(Bytes, Bytes) -> Command,
+    ) -> Write {
+        let back = Link::group(&self.key, &self.group);
+        Write { operation, command: command(self.key.clone(), self.group.clone()), back, done }
+    }
+}
+
+pub(super) fn create<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let nameless = || CallFailure::invalid("NO_GROUP", "the group needs a name");
     let group = form::new_name(visit, "group").ok_or_else(nameless)?;
@@ -32,200 +59,205 @@ pub(super) async fn create(visit: &Visit<'_>) -> Result<Next, CallFailure> {
     } else {
         GroupStart::After(EntryId::MIN)
     };
-    let change = Change {
-        operation: Operation::CreateGroup,
-        question: None,
-        back: Link::stream(&key),
-        command: Command::Group(GroupCommand::Create {
-            key,
-            group,
-            start,
-            make_stream: false,
-            entries_read: None,
-        }),
-        done: Done::Created,
-    };
+    let back = Link::stream(&key);
+    let command = Command::Group(GroupCommand::Create {
+        key,
+        group,
+        start,
+        make_stream: false,
+        entries_read: None,
+    });
+    let operation = Operation::CreateGroup;
+    let backend = backend_for(visit, operation, &command)?;
+    let created = Write { operation, command, back, done: Done::Created }.run(backend);
     // The service's own message speaks of policies, which this form doesn't have.
-    change.make(visit).await.map_err(|failure| {
-        if failure.code() == Code::AlreadyExists {
+    let reworded = |failure: CallFailure| match failure.code() {
+        Code::AlreadyExists => {
             CallFailure::refused(failure.code(), failure.reason(), "the group exists already")
-        } else {
-            failure
         }
-    })
-}
-
-pub(super) async fn set_policy(visit: &Visit<'_>) -> Result<Change, CallFailure> {
-    let key = visit.name("key")?;
-    let group = visit.name("group")?;
-    let patch = policy_form::submitted(&visit.params)?;
-    let setting = |new: &Policy| {
-        let policy = (*new != Policy::default()).then(|| Box::new(new.clone()));
-        Command::Group(GroupCommand::SetPolicy { key: key.clone(), group: group.clone(), policy })
+        _ => failure,
     };
-    let backend = backend_for(visit, Operation::SetPolicy, &setting(patch.values()))?;
-    let old = backend.policy(&key, &group).await?.unwrap_or_default();
-    let new = complete(patch.applied_to(&old))?;
-    Ok(Change {
-        operation: Operation::SetPolicy,
-        command: setting(&new),
-        question: policy_question(&group, &old, &new, Rules::of(backend.shards.format())),
-        back: Link::group(&key, &group),
-        done: Done::Saved,
-    })
+    Ok(Change::new(Preview::Harmless, async move { created.await.map_err(reworded) }))
 }
 
-fn policy_question(group: &[u8], old: &Policy, new: &Policy, rules: Rules) -> Option<Question> {
-    let name = names::short(group);
-    let mut losses = Vec::new();
-    if *new == Policy::default() {
-        losses.push("Nothing is then delivered again by itself.");
-    }
-    if Policy::protects(Some(old), rules) && !Policy::protects(Some(new), rules) {
-        losses.push("Retention then removes entries that the group has not handled.");
-    }
-    if old.keeps_order() && (!new.keeps_order() || old.key_field() != new.key_field()) {
-        losses.push("Entries then lose the order by their present key.");
-    }
-    if old.pending_max.is_some() && new.pending_max.is_none() {
-        losses.push("Pending entries then have no limit.");
-    }
-    if old.rate().is_some() && new.rate().is_none() {
-        losses.push("Entries are then delivered at any rate.");
-    }
-    if old.keep_outcomes_ms.is_some() && new.keep_outcomes_ms.is_none() {
-        losses.push("The outcomes of its jobs are then removed.");
-    }
-    let verb = if *new == Policy::default() { "Remove" } else { "Change" };
-    let text = format!("{verb} the policy of {name}? {}", losses.join(" "));
-    (!losses.is_empty()).then(|| Question::new(text))
-}
-
-pub(super) fn pause(visit: &Visit<'_>) -> Result<Change, CallFailure> {
-    let ms = form::span_above_zero(visit, "for", "above 0, or empty for no end")?;
+pub(super) fn pause<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    let ms = form::edited_limit(&visit.params, "for", units::parse_ms)?;
     set_pause(visit, Operation::Pause, checks::pause(ms.unwrap_or(0))?)
 }
 
-pub(super) fn resume(visit: &Visit<'_>) -> Result<Change, CallFailure> {
+pub(super) fn resume<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     set_pause(visit, Operation::Resume, Pause::None)
 }
 
-fn set_pause(visit: &Visit<'_>, operation: Operation, pause: Pause) -> Result<Change, CallFailure> {
-    let key = visit.name("key")?;
-    let group = visit.name("group")?;
-    Ok(Change {
-        operation,
-        question: None,
-        back: Link::group(&key, &group),
-        command: Command::Group(GroupCommand::Pause { key, group, pause }),
-        done: Done::Saved,
-    })
+fn set_pause<'a>(
+    visit: &Visit<'_>,
+    operation: Operation,
+    pause: Pause,
+) -> Result<Change<'a>, CallFailure> {
+    let command = |key, group| Command::Group(GroupCommand::Pause { key, group, pause });
+    Subject::of(visit)?.write(operation, Done::Saved, command).harmless(visit)
 }
 
-pub(super) fn seek(visit: &Visit<'_>) -> Result<Change, CallFailure> {
-    let key = visit.name("key")?;
-    let group = visit.name("group")?;
-    let name = names::short(&group);
-    let ask = |place: &str| {
-        Question::new(format!(
-            "Let {name} go on from {place}? It skips earlier entries, and gets later ones even if \
-             it has had them. Earlier entries that are blocked stay, unless a group with FAIRBY moves \
-             to the end."
-        ))
-    };
-    let (start, question) = match visit.params.get("to").unwrap_or_default().trim() {
-        "start" => (GroupStart::After(EntryId::MIN), ask("the first entry")),
-        "end" => (GroupStart::Last, ask("the next new entry")),
+pub(super) fn seek<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    let subject = Subject::of(visit)?;
+    let (start, place) = match visit.params.get("to").unwrap_or_default().trim() {
+        "start" => (GroupStart::After(EntryId::MIN), "the first entry".to_owned()),
+        "end" => (GroupStart::Last, "the next new entry".to_owned()),
         text => {
             let id = units::parse_place("to", text, visit.now_ms)?;
-            let question = ask(&question::place(id, visit.now_ms)).pinning("to", id);
-            (GroupStart::After(id.saturating_previous()), question)
+            (GroupStart::After(id.saturating_previous()), question::place(id, visit.now_ms))
         }
     };
-    Ok(Change {
-        operation: Operation::SeekGroup,
-        question: Some(question),
-        back: Link::group(&key, &group),
-        command: Command::Group(GroupCommand::SetId { key, group, start, entries_read: None }),
-        done: Done::Saved,
-    })
+    let command =
+        |key, group| Command::Group(GroupCommand::SetId { key, group, start, entries_read: None });
+    let question = Question::new(format!("Let {} go on from {place}?", subject.name()));
+    subject
+        .write(Operation::SeekGroup, Done::Saved, command)
+        .asking(visit, |backend| count_sought(backend, subject, start, question, visit.now_ms))
 }
 
-pub(super) fn delete_consumer(visit: &Visit<'_>) -> Result<Change, CallFailure> {
-    let key = visit.name("key")?;
-    let group = visit.name("group")?;
-    let consumer = visit.name("consumer")?;
-    let question = format!(
-        "Remove the consumer {}? If {} has a policy, its pending entries go to other consumers. \
-         If not, they are never delivered again.",
-        names::short(&consumer),
-        names::short(&group),
-    );
-    Ok(Change {
-        operation: Operation::DeleteConsumer,
-        question: Some(Question::new(question)),
-        back: Link::group(&key, &group),
-        command: Command::Group(GroupCommand::DeleteConsumer { key, group, consumer }),
-        done: Done::Dismissed,
-    })
-}
-
-pub(super) fn requeue(visit: &Visit<'_>) -> Result<Change, CallFailure> {
-    let key = visit.name("key")?;
-    let group = visit.name("group")?;
-    let ids = form::selected(visit, ITEMS_MAX.into())?;
-    let back = Link::group(&key, &group);
-    let nack = Nack {
-        key,
-        group,
-        mode: NackMode::Silent,
-        ids,
-        deliveries: Some(0),
-        force: false,
-        delay_ms: Some(0),
-        reason: Bytes::new(),
+async fn count_sought(
+    backend: Backend,
+    subject: Subject,
+    start: GroupStart,
+    question: Question,
+    now_ms: u64,
+) -> Result<Question, CallFailure> {
+    let Subject { key, group } = subject;
+    let status = backend.group(&key, &group).await?;
+    let old = status.info.last_delivered_id;
+    let last_id = backend.last_id(&key).await?;
+    let new = match start {
+        GroupStart::After(id) => id,
+        GroupStart::Last => last_id,
     };
-    Ok(Change {
-        operation: Operation::Requeue,
-        command: Command::Settlement(SettlementCommand::Nack(nack)),
-        question: None,
-        back,
-        done: Done::Requeued,
-    })
-}
-
-pub(super) fn acknowledge(visit: &Visit<'_>) -> Result<Change, CallFailure> {
-    let key = visit.name("key")?;
-    let group = visit.name("group")?;
-    let ids = form::selected(visit, ITEMS_MAX.into())?;
-    let entries = units::entries(ids.len() as u64);
-    let name = names::short(&group);
-    let question = format!("Acknowledge {entries}? No consumer of {name} gets them again.");
-    Ok(Change {
-        operation: Operation::Acknowledge,
-        question: Some(Question::new(question)),
-        back: Link::group(&key, &group),
-        command: Command::Settlement(SettlementCommand::Ack { key, group, ids }),
-        done: Done::Acknowledged,
-    })
-}
-
-pub(super) async fn cancel_job(visit: &Visit<'_>) -> Result<Next, CallFailure> {
-    let key = visit.name("key")?;
-    let group = visit.name("group")?;
-    let id = visit.selected()?[0];
-    let back = Link::entry(&key, id);
-    let question =
-        format!("Cancel the job {id}? No consumer of {} gets it again.", names::short(&group));
-    let backend = visit.client.doing(Operation::CancelJob)?;
-    backend.permit.check_keys([&key].into_iter())?;
-    if let Some(page) = Question::new(question).page(visit, &back) {
-        return Ok(Next::Show(page));
+    let between = match old.min(new).next() {
+        Some(first) => backend.count_entries(key.clone(), first, old.max(new)).await?,
+        None => 0,
+    };
+    // A group that reads on may pass the place, so that a skip would become a replay.
+    let question = question.assuming(new < old);
+    let pinned = |question: Question| question.pinning("to", new.next().unwrap_or(new));
+    if new < old {
+        return Ok(pinned(question).counting("Delivered again", Count::Exactly(between), JOBS));
     }
-    let found =
-        GroupCall { backend, key, group, deadline: None }.cancel(id, b"").await?.states.pop();
-    let is_running = matches!(found, Some(JobState::Running { .. }));
-    let done = if is_running { Done::CancelledRunning } else { Done::Cancelled };
-    let count = found.is_some_and(|it| it.is_open()).into();
-    Ok(Next::GoTo(outcome::link(back, done, Tally::changed(count))))
+    let keeps_order = status.policy.as_ref().is_some_and(|it| it.key_field().is_some());
+    let skips_blocked = keeps_order && (new > old || start == GroupStart::Last);
+    let blocked_count =
+        if skips_blocked { backend.holds(&key, &group, 0).await?.blocked_count } else { 0 };
+    let has_retention = backend.stream(&key).await?.retention.is_set();
+    let question =
+        question.counting("Skipped", Count::Exactly(between + blocked_count), JOBS).noting(
+            has_retention
+                .then_some("The stream's retention may then remove the skipped entries for good."),
+        );
+    Ok(match start {
+        // A seek to the id at which the group is would not skip the blocked ones.
+        GroupStart::Last if blocked_count > 0 && new == old => {
+            question.noting(["Entries that arrive until you confirm are skipped, too."])
+        }
+        GroupStart::After(id) if id > last_id && !units::is_past(id, now_ms) => pinned(question)
+            .noting(["New entries are skipped, too, until their ids reach that place."]),
+        GroupStart::Last | GroupStart::After(_) => pinned(question),
+    })
+}
+
+pub(super) fn delete_consumer<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    let subject = Subject::of(visit)?;
+    let name = visit.name("consumer")?;
+    let command = |key, group| {
+        Command::Group(GroupCommand::DeleteConsumer { key, group, consumer: name.clone() })
+    };
+    subject.write(Operation::DeleteConsumer, Done::Dismissed, command).asking(
+        visit,
+        async move |backend| {
+            let Subject { key, group } = &subject;
+            let consumers = backend.consumers(key, group).await?;
+            let pending_count =
+                consumers.iter().find(|it| it.name == name).map_or(0, |it| it.pending_count);
+            let question = Question::new(format!(
+                "Remove the consumer {} from {}?",
+                names::short(&name),
+                subject.name()
+            ));
+            let count = Count::Exactly(pending_count);
+            Ok(match backend.policy(key, group).await? {
+                Some(_) => {
+                    question.counting("Handed to other consumers", count, JOBS).assuming("a policy")
+                }
+                None => question
+                    .counting("Never delivered again, since the group has no policy", count, JOBS)
+                    .assuming(pending_count),
+            })
+        },
+    )
+}
+
+pub(super) fn requeue<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    let ids = form::selected(visit, ITEMS_MAX.into())?;
+    let command = |key, group| {
+        let nack = Nack {
+            key,
+            group,
+            mode: NackMode::Silent,
+            ids,
+            deliveries: Some(0),
+            force: false,
+            delay_ms: Some(0),
+            reason: Bytes::new(),
+        };
+        Command::Settlement(SettlementCommand::Nack(nack))
+    };
+    Subject::of(visit)?.write(Operation::Requeue, Done::Requeued, command).harmless(visit)
+}
+
+pub(super) fn acknowledge<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    let subject = Subject::of(visit)?;
+    let ids = form::selected(visit, ITEMS_MAX.into())?;
+    let command =
+        |key, group| Command::Settlement(SettlementCommand::Ack { key, group, ids: ids.clone() });
+    subject.write(Operation::Acknowledge, Done::Acknowledged, command).asking(
+        visit,
+        async move |backend| {
+            let found = read_all(
+                ids.iter()
+                    .map(|id| backend.pending(&subject.key, &subject.group, *id, 1))
+                    .collect(),
+            )
+            .await?;
+            let found = found.into_iter().flatten().map(|it| it.id).filter(|id| ids.contains(id));
+            let pending = BTreeSet::from_iter(found);
+            let question = Question::new(format!(
+                "Acknowledge the selected jobs? No consumer of {} gets them again.",
+                subject.name()
+            ));
+            Ok(question
+                .counting("Ended", Count::Exactly(pending.len() as u64), JOBS)
+                .listing("Their ids", pending.iter().map(EntryId::to_string)))
+        },
+    )
+}
+
+pub(super) fn cancel_job<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    let subject = Subject::of(visit)?;
+    let id = visit.selected()?[0];
+    let back = Link::entry(&subject.key, id);
+    let question = Question::new(format!(
+        "Cancel the job {id}? No consumer of {} gets it again.",
+        subject.name()
+    ));
+    let backend = visit.client.doing(Operation::CancelJob)?;
+    backend.permit.check_keys([&subject.key].into_iter())?;
+    let call = GroupCall { backend, key: subject.key, group: subject.group, deadline: None };
+    let reader = call.clone();
+    let preview = Preview::asks(&back, async move {
+        let is_open = reader.jobs(vec![id]).await?.states.iter().any(JobState::is_open);
+        Ok(question.counting("Ended", Count::Exactly(is_open.into()), JOBS))
+    });
+    Ok(Change::new(preview, async move {
+        let found = call.cancel(id, b"").await?.states.pop();
+        let is_running = matches!(found, Some(JobState::Running { .. }));
+        let done = if is_running { Done::CancelledRunning } else { Done::Cancelled };
+        Ok(finished(back, done, found.is_some_and(|it| it.is_open()).into()))
+    }))
 }

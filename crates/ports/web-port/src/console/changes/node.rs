@@ -2,46 +2,45 @@
 
 use base::NodeId;
 use port_common::failure::CallFailure;
-use port_common::permit::Permit;
 use port_common::rights::Operation;
 use shard_api::MemberChange;
 
-use super::change::Next;
+use super::change::{Change, Preview, finished};
 use super::form;
-use super::outcome::{self, Tally};
 use super::question::Question;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Done, View};
 use crate::console::visit::Visit;
 
-pub(super) async fn drain(visit: &Visit<'_>) -> Result<Next, CallFailure> {
+pub(super) fn drain<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let node = node(visit)?;
-    let permit = visit.client.doing(Operation::ChangeNodes)?.permit;
     let question = Question::new(format!(
         "Drain node {node}? It gives up its leaderships, and its shards where other nodes can \
          take them."
     ));
-    match question.page(visit, &Link::to(View::Cluster)) {
-        Some(page) => Ok(Next::Show(page)),
-        None => record(visit, &permit, MemberChange::Drain(node)).await,
-    }
+    change(
+        visit,
+        Preview::asks(&Link::to(View::Cluster), async { Ok(question) }),
+        MemberChange::Drain(node),
+    )
 }
 
-pub(super) async fn undrain(visit: &Visit<'_>) -> Result<Next, CallFailure> {
-    let node = node(visit)?;
-    let permit = visit.client.doing(Operation::ChangeNodes)?.permit;
-    record(visit, &permit, MemberChange::Undrain(node)).await
+pub(super) fn undrain<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
+    change(visit, Preview::Harmless, MemberChange::Undrain(node(visit)?))
 }
 
 fn node(visit: &Visit<'_>) -> Result<NodeId, CallFailure> {
     visit.params.number("node")?.map(NodeId).ok_or_else(|| form::missing("node"))
 }
 
-async fn record(
-    visit: &Visit<'_>,
-    permit: &Permit,
+fn change<'a>(
+    visit: &'a Visit<'a>,
+    preview: Preview<'a>,
     change: MemberChange,
-) -> Result<Next, CallFailure> {
-    permit.change_nodes(&*visit.site.node, change).await?;
-    Ok(Next::GoTo(outcome::link(Link::to(View::Cluster), Done::Saved, Tally::changed(1))))
+) -> Result<Change<'a>, CallFailure> {
+    let permit = visit.client.doing(Operation::ChangeNodes)?.permit;
+    Ok(Change::new(preview, async move {
+        permit.change_nodes(&*visit.site.node, change).await?;
+        Ok(finished(Link::to(View::Cluster), Done::Saved, 1))
+    }))
 }

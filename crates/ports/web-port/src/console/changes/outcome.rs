@@ -63,6 +63,7 @@ pub(super) fn sentence(params: &Params) -> Option<String> {
     Some(match done {
         Done::Created => "Created.".to_owned(),
         Done::Saved => "Saved.".to_owned(),
+        Done::Unchanged => "No field was edited, so nothing was changed.".to_owned(),
         Done::Dismissed => "Removed the consumer.".to_owned(),
         Done::Deleted if count == 0 => "The stream was already gone.".to_owned(),
         Done::Deleted => "Deleted.".to_owned(),

@@ -15,9 +15,10 @@ use port_common::rights::Operation;
 use streams::{DeadLetterMetadata, Texts};
 
 use super::entry::may_redrive;
-use super::stream::{continue_button, is_search_unfinished, search_result};
-use crate::console::scan::{Scanned, scan};
-use crate::console::view::form::{self, Input};
+use super::notable::Notable;
+use crate::console::listing::Listing;
+use crate::console::scan::{Filter, scan};
+use crate::console::view::form::{self, Input, Kind};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, View};
@@ -25,13 +26,12 @@ use crate::console::view::table::{Column, table};
 use crate::console::view::{fields, names, parts, reasons, sentences, units};
 use crate::console::visit::Visit;
 
-const PAGE_LETTERS: usize = 50;
-
-/// Reasons are counted among this many newest dead letters.
-const SAMPLED_MAX: u64 = 5000;
-
-/// The page offers this many reasons, the most frequent.
+/// The page offers this many reasons, the most frequent, and on request the greater number.
 const REASONS_MAX: usize = 8;
+const ALL_REASONS_MAX: usize = 500;
+
+/// The parameters of the filter that the search's input leaves as they are.
+const FIXED_PARAMS: [&str; 3] = ["reason", "source", "group"];
 
 const STREAM_COLUMNS: [Column; 3] = [
     Column::text("Dead-letter stream"),
@@ -58,10 +58,11 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
 
 async fn list_of_streams(visit: &Visit<'_>) -> Page {
     let (nodes, _) = visit.history.sample(visit.site).await;
-    let mut groups: Vec<_> = nodes.values().flat_map(|it| &it.groups).collect();
-    let has_groups = !groups.is_empty();
-    groups.retain(|it| it.dead_letters > 0 && visit.client.may_use(Operation::ListGroups, &it.key));
-    groups.sort_by_key(|it| Reverse(it.dead_letters));
+    let notable = Notable::read(visit, &nodes).await;
+    let has_groups = !notable.groups.is_empty();
+    let mut groups =
+        Vec::from_iter(notable.groups.iter().filter(|it| it.dead_letters_at_most() > 0));
+    groups.sort_by_key(|it| Reverse(it.dead_letters_at_most()));
 
     let list = if !groups.is_empty() {
         table(&STREAM_COLUMNS, groups.into_iter().map(stream_row))
@@ -76,7 +77,7 @@ async fn list_of_streams(visit: &Visit<'_>) -> Page {
     };
     let key = Input::new("Open a dead-letter stream by its name", "key").example("{orders}:dead");
     let body = html! {
-        section.card #list aria-label="Dead-letter streams" { (list) }
+        section.card #list aria-label="Dead-letter streams" { (list) (notable.others(usize::MAX)) }
         (form::search(&Link::to(View::DeadLetters), key))
     };
     Page::new(View::DeadLetters, "Dead letters", body).live(true)
@@ -92,116 +93,142 @@ fn example_commands(redis_cli: &str) -> String {
 fn stream_row(group: &GroupFigures) -> Markup {
     let key = &group.dead_letter_key;
     html! {
-        td { (parts::named_link(&Link::dead_letters(key), key)) }
+        td { (parts::named_link(&Link::dead_letters_of(key, &group.key, &group.group), key)) }
         td { (parts::group_of_stream(&group.key, &group.group)) }
-        td.number { (units::count(group.dead_letters)) }
+        td.number { (parts::dead_letters_count(group.own_dead_letters, group.dead_letters)) }
     }
 }
 
 impl Subject<'_> {
+    /// The target of a button. The filter is among the fields of the form.
     fn to(&self, action: Action) -> Link {
-        self.visit.filtered(Link::change(action, &self.key))
+        Link::change(action, &self.key)
+    }
+
+    fn link_with(&self, params: &[&'static str]) -> Link {
+        self.visit.repeating(Link::dead_letters(&self.key), params)
     }
 
     async fn page(&self) -> Result<Page, CallFailure> {
         let Self { visit, key } = self;
         let backend = visit.client.doing(Operation::RangeBack)?;
-        let filter = visit.filter();
-        let cursor = Cursor::back_from(key.clone(), visit.place("from")?);
-        let (scanned, reasons, last_id) = tokio::try_join!(
-            scan(&backend, cursor, PAGE_LETTERS, |it| filter.matches(it)),
+        let cursor = Cursor::back_from(key.clone(), visit.params.id("at")?);
+        let (listing, reasons) = tokio::try_join!(
+            Listing::read(visit, &backend, key, cursor, |id, letter| self.row(id, letter)),
             self.reasons(&backend),
-            backend.last_id(key),
         )?;
-        let searched = Link::dead_letters(key).with_some("reason", visit.params.get("reason"));
         let body = html! {
+            (self.origin())
             (reasons)
-            (form::search(&searched, form::search_in_fields(visit.params.get("q"))))
-            (parts::card("letters", "Dead letters", self.letters(&scanned, last_id)))
+            form method="post" action=(self.to(Action::Redrive)) {
+                (form::inner_search(&self.link_with(&FIXED_PARAMS), &form::search_in_fields(visit.params.get("q"))))
+                (parts::card("letters", "Dead letters", self.letters(&listing)))
+            }
         };
         let page = Page::new(View::DeadLetters, names::short(key), body);
         Ok(page.below(Link::to(View::DeadLetters), b"Dead letters"))
     }
 
-    /// A link for each frequent reason, which shows only its dead letters.
+    fn origin(&self) -> Markup {
+        html! {
+            @if let (Ok(key), Ok(group)) = (self.visit.name("source"), self.visit.name("group")) {
+                p.muted #origin {
+                    "Only those that " (parts::group_of_stream(&key, &group)) " has given up. "
+                    a href=(self.link_with(&["q", "reason"])) { "Show those of all groups" } "."
+                }
+            }
+        }
+    }
+
+    /// A link for each frequent reason among the dead letters that match the rest of the filter.
     async fn reasons(&self, backend: &Backend) -> Result<Markup, CallFailure> {
-        let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+        let filter = self.visit.filter().with_any_reason();
+        let mut counts: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
         let count_and_skip = |letter: &Texts| {
-            if let Some(metadata) = DeadLetterMetadata::of(letter) {
+            if let Some(metadata) =
+                DeadLetterMetadata::of(letter).filter(|_| filter.matches(letter))
+            {
                 *counts.entry(reasons::headline(&metadata.reason)).or_default() += 1;
             }
             false
         };
-        let cursor = Cursor::back_from(self.key.clone(), None).at_most(SAMPLED_MAX);
-        let scanned = scan(backend, cursor, 1, count_and_skip).await?;
-        let is_partial = scanned.examined.count == SAMPLED_MAX || scanned.next.is_some();
+        let scanned =
+            scan(backend, Cursor::back_from(self.key.clone(), None), 1, count_and_skip).await?;
         let mut counts = Vec::from_iter(counts);
         counts.sort_by_key(|(_, count)| Reverse(*count));
+        let shows_all = self.visit.params.has("reasons");
+        let (shown, others) = counts.split_at(counts.len().min(if shows_all {
+            ALL_REASONS_MAX
+        } else {
+            REASONS_MAX
+        }));
+        let others_text = format!(
+            "and {} with {}",
+            units::counted(
+                others.iter().map(|(_, count)| count).sum(),
+                "dead letter",
+                "dead letters"
+            ),
+            units::counted(others.len() as u64, "other reason", "other reasons"),
+        );
         Ok(html! {
             nav.actions aria-label="Reasons" {
-                (self.reason_link(None, html! { "All reasons" }))
-                @for (reason, count) in counts.iter().take(REASONS_MAX) {
-                    @let text = html! { bdi { (reason) } " " span.tag { (units::count(*count)) } };
-                    (self.reason_link(Some(reason), text))
+                (self.reason_link(None, &html! { "All reasons" }))
+                @for (reason, count) in shown {
+                    (self.reason_link(Some(reason), &html! { (reasons::short(reason)) " " span.tag { (units::count(*count)) } }))
                 }
-                @if is_partial {
+                @match (others.is_empty(), shows_all) {
+                    (true, _) => {}
+                    (false, true) => { span.muted { (others_text) } }
+                    (false, false) => { a href=(self.link_with(&Filter::PARAMS).with("reasons", "all")) { (others_text) } }
+                }
+                @if scanned.next.is_some() {
                     span.muted { "counted among the newest " (units::count(scanned.examined.count)) }
                 }
             }
         })
     }
 
-    fn reason_link(&self, reason: Option<&str>, text: Markup) -> Markup {
-        let params = &self.visit.params;
-        let searched = Link::dead_letters(&self.key).with_some("q", params.get("q"));
-        let current = (params.get("reason") == reason).then_some("true");
-        html! {
-            a.button href=(searched.with_some("reason", reason)) aria-current=[current] { (text) }
-        }
+    fn reason_link(&self, reason: Option<&[u8]>, text: &Markup) -> Markup {
+        let reason = reason.map(names::text);
+        let current = (self.visit.params.first("reason") == reason.as_deref()).then_some("true");
+        let link = self.link_with(&["q", "source", "group", "reasons"]).with_some("reason", reason);
+        html! { a.button href=(link) aria-current=[current] { (text) } }
     }
 
-    fn letters(&self, scanned: &Scanned, last_id: EntryId) -> Markup {
+    fn letters(&self, listing: &Listing) -> Markup {
         let Self { visit, key } = self;
-        let is_search = visit.params.has("q") || visit.params.has("reason");
-        let has_letters = !scanned.found.is_empty();
-        let first = visit.filtered(Link::dead_letters(key));
-        let next = scanned.next.map(|id| first.clone().with("from", id));
-        let rows = scanned.found.iter().map(|(id, letter)| self.row(*id, letter));
+        let has_letters = !listing.rows.is_empty();
+        let first = self.link_with(&Filter::PARAMS);
         let add_missing =
             "If its stream no longer has an entry, a redrive appends it anew, for its own group";
         html! {
-            form method="post" action=(self.to(Action::Redrive)) {
-                div.tools {
-                    @if is_search { (search_result(visit, scanned)) }
-                    @if has_letters { (self.buttons(last_id)) }
-                    @if visit.params.has("from") { (parts::link_button(&first, "First page")) }
-                    @if let Some(next) = next { (continue_button(visit, scanned, next)) }
-                }
-                @if has_letters {
-                    (table(&LETTER_COLUMNS, rows))
-                } @else if !is_search_unfinished(visit, scanned) {
-                    (parts::empty("No dead letter was found.", None))
-                }
-                @if has_letters && may_redrive(visit, key) {
-                    (form::checkbox(add_missing, "add_missing", false))
-                }
+            div.tools {
+                @if !visit.filter().is_empty() { (listing.summary()) }
+                @if has_letters { (self.buttons()) }
+                @if visit.params.has("at") { (parts::link_button(&first, "First page")) }
+                (listing.continuation(first))
+            }
+            @if has_letters {
+                (table(&LETTER_COLUMNS, listing.cells()))
+            } @else if listing.next.is_none() {
+                (parts::empty("No dead letter was found.", None))
+            }
+            @if has_letters && may_redrive(visit, key) {
+                (Input::new(add_missing, "add_missing").of_kind(Kind::Checkbox))
             }
         }
     }
 
-    /// Renders the redrive and delete buttons. The "all matches" actions stop at `last_id`, the newest id now,
-    /// because the user has not seen later dead letters.
-    fn buttons(&self, last_id: EntryId) -> Markup {
-        let redrive_all = self.to(Action::RedriveAll).with("until", last_id);
-        let discard_all = self.to(Action::DiscardAll).with("until", last_id);
+    fn buttons(&self) -> Markup {
         html! {
             @if may_redrive(self.visit, &self.key) {
                 button { "Redrive selected" }
-                button formaction=(redrive_all) { "Redrive all matches" }
+                button formaction=(self.to(Action::RedriveAll)) { "Redrive all matches" }
             }
             @if self.visit.client.may_use(Operation::DeleteEntries, &self.key) {
                 button.deletes formaction=(self.to(Action::Discard)) { "Delete selected" }
-                button.deletes formaction=(discard_all) { "Delete all matches" }
+                button.deletes formaction=(self.to(Action::DiscardAll)) { "Delete all matches" }
             }
         }
     }
@@ -230,7 +257,7 @@ fn entry_and_metadata(letter: &Texts) -> Markup {
     html! {
         (fields::preview(&metadata.fields))
         p.muted {
-            span.tag.bad { bdi { (reasons::headline(&metadata.reason)) } } " "
+            span.tag.bad { (reasons::short(&metadata.reason)) } " "
             (sentences::metadata(&metadata))
         }
     }

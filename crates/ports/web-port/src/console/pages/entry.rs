@@ -38,8 +38,12 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
             None => subject.page(subject.actions(), fields::all(&entry)).await,
         },
         Ok(None) => {
-            let text =
-                "The stream has no such entry. It may have been trimmed, deleted or redriven.";
+            let last_id = visit.client.doing(Operation::Range)?.last_id(&subject.key).await?;
+            let text = if id > last_id {
+                "The stream has never had this entry: all its ids are lower."
+            } else {
+                "The stream has no such entry. It was trimmed, deleted or redriven, or it never existed."
+            };
             subject.page(Markup::default(), parts::empty(text, None)).await
         }
         Err(failure) => subject.page(Markup::default(), or_reason(Err(failure))?).await,

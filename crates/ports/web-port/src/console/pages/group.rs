@@ -15,14 +15,14 @@ use streams::limits::PAGE_NAMES_BYTES;
 use streams::reply::{ConsumerInfo, GroupStatus, PendingStatus};
 
 use super::holds;
+use crate::console::forms;
 use crate::console::history::Aged;
 use crate::console::view::chart::chart;
-use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, View};
 use crate::console::view::table::{Column, table};
-use crate::console::view::{names, parts, policy_form, sentences, units};
+use crate::console::view::{form, names, parts, policy_form, sentences, units};
 use crate::console::visit::{Visit, or_reason};
 
 const PAGE_ENTRIES: usize = 50;
@@ -69,7 +69,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let body = html! {
         (group.actions())
         p.muted #policy { "Policy: " (sentences::policy(group.status.policy.as_ref())) }
-        (holds::notices(&group.status, &group.holds))
+        (holds::notices(visit, &group.key, &group.status, &group.holds))
         (group.figures())
         div.columns #lists {
             (parts::card("trend", "Trend of the lag", group.trend()))
@@ -154,12 +154,12 @@ impl Subject<'_> {
 
     fn actions(&self) -> Markup {
         let dead_letter = self.status.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
-        let dead_letters = dead_letter.map(|it| Link::dead_letters(it));
+        let dead_letters = dead_letter.map(|it| Link::dead_letters_of(it, &self.key, &self.name));
         html! {
             div.actions #actions {
                 @if self.may(Operation::SetPolicy) { (self.policy_form()) }
                 @if self.visit.has(Feature::Controls) { (self.pause_or_resume()) }
-                @if self.may(Operation::SeekGroup) { (self.seek_form()) }
+                @if self.may(Operation::SeekGroup) { (forms::seek().folded(&self.to(Action::Seek))) }
                 @if let Some(link) = dead_letters { (parts::link_button(&link, "Dead letters")) }
             }
         }
@@ -167,27 +167,20 @@ impl Subject<'_> {
 
     fn policy_form(&self) -> Markup {
         let policy = self.status.policy.clone().unwrap_or_default();
-        let inputs = policy_form::inputs(&policy, &self.key, self.visit.site.format());
-        form::folded("Edit the policy", &self.to(Action::SetPolicy), "Save", inputs)
+        policy_form::of(&policy, &self.key, self.visit.site.format())
+            .folded(&self.to(Action::SetPolicy))
     }
 
     fn pause_or_resume(&self) -> Markup {
         let is_paused = self.holds.pause != Pause::None;
-        let length = Input::new("For", "for").example("until resumed, or 15m");
         html! {
             @if is_paused && self.may(Operation::Resume) {
                 (form::button(&self.to(Action::Resume), "Resume"))
             }
             @if !is_paused && self.may(Operation::Pause) {
-                (form::folded("Pause", &self.to(Action::Pause), "Pause", length))
+                (forms::pause().folded(&self.to(Action::Pause)))
             }
         }
-    }
-
-    fn seek_form(&self) -> Markup {
-        let input = Input::new("Continue reading from", "to")
-            .example("start, end, id, UTC time, or 1h ago");
-        form::folded("Seek", &self.to(Action::Seek), "Seek", input.required())
     }
 
     async fn consumers(&self) -> Result<Markup, CallFailure> {

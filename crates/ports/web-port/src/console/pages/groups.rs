@@ -8,8 +8,8 @@ use port_common::failure::{CallFailure, if_found};
 use port_common::rights::Operation;
 use streams::reply::GroupStatus;
 
+use super::causes;
 use super::group::lag;
-use super::holds;
 use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
@@ -35,21 +35,24 @@ const COLUMNS: [Column; 5] = [
 ];
 
 /// The place in the list at which a page begins.
-struct Position {
+#[derive(Default)]
+pub(super) struct Position {
     key: Bytes,
     group: Bytes,
 }
 
 /// The groups of one page, each with the key of its stream.
-struct Listed {
-    groups: Vec<(Bytes, GroupStatus)>,
-    next: Option<Position>,
+pub(super) struct Listed {
+    pub(super) groups: Vec<(Bytes, GroupStatus)>,
+    pub(super) next: Option<Position>,
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     let prefix = visit.params.get("prefix");
     let is_first_page = !visit.params.has("from") && !visit.params.has("group");
-    let listed = read(visit).await?;
+    let name = |param| names::bytes(visit.params.get(param).unwrap_or_default());
+    let listed =
+        read(visit, name("prefix"), Position { key: name("from"), group: name("group") }).await?;
     let list = if !listed.groups.is_empty() {
         let counting = visit.site.count_dead_letters();
         let reads: Vec<_> =
@@ -78,13 +81,15 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
     Ok(Page::new(View::Groups, "Groups", body).live(true))
 }
 
-/// Reads the groups that the caller may see, from the position that the URL names.
-async fn read(visit: &Visit<'_>) -> Result<Listed, CallFailure> {
-    let name = |param| names::bytes(visit.params.get(param).unwrap_or_default());
-    let start = Position { key: name("from"), group: name("group") };
+/// Reads the groups that the caller may see, of the streams that begin with `prefix`.
+pub(super) async fn read(
+    visit: &Visit<'_>,
+    prefix: Bytes,
+    start: Position,
+) -> Result<Listed, CallFailure> {
     let lister = visit.client.doing(Operation::ListStreams)?;
     let backend = visit.client.doing(Operation::ListGroups)?;
-    let mut streams = lister.streams(name("prefix"), start.key.clone(), STREAMS_MAX).await?;
+    let mut streams = lister.streams(prefix, start.key.clone(), STREAMS_MAX).await?;
     streams
         .items
         .retain(|it| it.groups_count > 0 && visit.client.may_use(Operation::ListGroups, &it.key));
@@ -118,17 +123,17 @@ async fn row(
 ) -> Result<Markup, CallFailure> {
     let name = &group.info.name;
     // The group may have been deleted since it was listed.
-    let holds = if_found(holds::read(visit, key, name, 0).await)?.unwrap_or_default();
+    let causes = if_found(causes::read(visit, key, group).await)?.unwrap_or_default();
     let dead_letters = counting.of_group(key, group).await;
     let dead_letter_key = group.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
     Ok(html! {
         td { (parts::named_link(&Link::stream(key), key)) }
-        td { (parts::named_link(&Link::group(key, name), name)) (holds::tags(group, &holds)) }
+        td { (parts::named_link(&Link::group(key, name), name)) @for cause in causes { (cause) } }
         td.number { (units::count(lag(group))) }
         td.number { (units::count(group.info.pending_count)) }
         td.number {
-            @if let Some(key) = dead_letter_key.filter(|_| dead_letters != Some(0)) {
-                a.tag.bad href=(Link::dead_letters(key)) { (parts::dead_letters_count(dead_letters, group.dead_letters_count)) }
+            @if let Some(dead) = dead_letter_key.filter(|_| dead_letters != Some(0)) {
+                a.tag.bad href=(Link::dead_letters_of(dead, key, name)) { (parts::dead_letters_count(dead_letters, group.dead_letters_count)) }
             }
         }
     })

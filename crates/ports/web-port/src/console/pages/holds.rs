@@ -18,6 +18,9 @@ use crate::console::view::table::{Column, table};
 use crate::console::view::{names, parts, reasons, units};
 use crate::console::visit::Visit;
 
+/// A shorter wait for the RATE would be another at each refresh.
+const RATE_WAIT_SHOWN_MS: u64 = 2000;
+
 const COLUMNS: [Column; 3] =
     [Column::text("Key"), Column::text("Blocked by entry"), Column::number("Blocked entries")];
 
@@ -60,7 +63,7 @@ pub(super) fn order_field(group: &GroupStatus) -> Option<&Bytes> {
 }
 
 /// A notice for each reason why the group delivers no new entries, or refuses appends.
-pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
+pub(super) fn notices(visit: &Visit<'_>, key: &[u8], group: &GroupStatus, holds: &Holds) -> Markup {
     let usage = holds.quotas.unwrap_or_default();
     html! {
         @if let Some(end) = end_of_pause(holds.pause) {
@@ -72,8 +75,11 @@ pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
                 " pending, no new one is delivered."
             }
         }
-        @if usage.rate_wait_ms > 0 {
-            p.notice #rate { strong { "RATE reached." } " " (until_rate(usage.rate_wait_ms)) }
+        @if is_at_rate(visit, key, group, holds) {
+            p.notice #rate {
+                strong { "RATE reached." } " The group delivers as fast as its rate allows."
+                @if usage.rate_wait_ms >= RATE_WAIT_SHOWN_MS { " " (until_rate(usage.rate_wait_ms)) }
+            }
         }
         @if let Some(count) = usage.backlog.filter(|_| usage.is_full) {
             p.notice.bad #backlog {
@@ -90,17 +96,20 @@ pub(super) fn notices(group: &GroupStatus, holds: &Holds) -> Markup {
     }
 }
 
-/// The short form of [`notices`], for a row of a list.
-pub(super) fn tags(group: &GroupStatus, holds: &Holds) -> Markup {
-    html! {
-        @if holds.pause != Pause::None { " " span.tag.warn { "paused" } }
-        @if reached_max(group, holds).is_some() { " " span.tag.warn { "full" } }
-        @if holds.quotas.is_some_and(|it| it.is_full) { " " span.tag.bad { "backlog full" } }
-    }
+/// Whether the group's RATE holds it back now, or has done so lately.
+pub(super) fn is_at_rate(
+    visit: &Visit<'_>,
+    key: &[u8],
+    group: &GroupStatus,
+    holds: &Holds,
+) -> bool {
+    let is_now = holds.quotas.is_some_and(|it| it.rate_wait_ms > 0);
+    group.policy.as_ref().is_some_and(|it| it.rate().is_some())
+        && visit.history.is_at_rate(key, &group.info.name, is_now, visit.site.clock.monotonic())
 }
 
 /// The group's MAXPENDING, if that limit withholds new entries now.
-fn reached_max(group: &GroupStatus, holds: &Holds) -> Option<u64> {
+pub(super) fn reached_max(group: &GroupStatus, holds: &Holds) -> Option<u64> {
     reached_pending_max(group).filter(|_| holds.is_pending_full != Some(false))
 }
 
@@ -123,7 +132,7 @@ fn until_rate(wait_ms: u64) -> String {
 pub(super) fn reason(reason: Option<&Bytes>) -> Markup {
     html! {
         @if let Some(reason) = reason {
-            div { span.muted { "Last reason: " } bdi { (reasons::headline(reason)) } }
+            div { span.muted { "Last reason: " } (reasons::short(reason)) }
         }
     }
 }

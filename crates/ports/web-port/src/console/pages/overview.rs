@@ -4,13 +4,18 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use base::Feature;
+use bytes::Bytes;
+use futures::future::join_all;
 use maud::{Markup, html};
 use port_common::metrics::figures::{GroupFigures, reports_of};
 use port_common::rights::Operation;
 use shard_api::NodeStatus;
 use shard_api::assessment::assess;
 use shard_api::problem::ProblemRecord;
+use tokio::time::timeout;
 
+use super::causes::{self, Cause};
+use super::notable::{Notable, READ_TIMEOUT};
 use crate::console::history::{Aged, Nodes, Rates};
 use crate::console::view::chart::chart;
 use crate::console::view::layout::Page;
@@ -23,6 +28,9 @@ use crate::console::visit::Visit;
 /// The most rows in the overview's list of streams, and in its list of groups.
 const LISTED_MAX: usize = 8;
 
+/// The most groups whose causes the page reads.
+const EXAMINED_MAX: usize = 32;
+
 const STREAM_COLUMNS: [Column; 3] =
     [Column::text("Stream"), Column::text("Share"), Column::number("Appends/s")];
 
@@ -34,27 +42,75 @@ const GROUP_COLUMNS: [Column; 5] = [
     Column::number("Dead"),
 ];
 
+/// A group, and why it lags; `None` if that could not be read.
+type Examined<'a> = (&'a GroupFigures, Option<Vec<Cause>>);
+
 pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     let (survey, sample) = tokio::join!(visit.site.survey(), visit.history.sample(visit.site));
     let (status, _) = survey;
     let (nodes, rates) = sample;
     let problems = visit.client.shown(&assess(&reports_of(&status, &nodes)).problems);
+    let mut notable = Notable::read(visit, &nodes).await;
+    notable.groups.sort_by_key(|it| Reverse(it.unhandled()));
+    let examined =
+        join_all(notable.groups.iter().take(EXAMINED_MAX).map(|it| examine(visit, &status, it)))
+            .await;
     let body = html! {
-        (health(&status, &problems, failed_jobs(visit, &nodes)))
-        (losses(visit, &nodes))
+        (health(&status, &problems, waiting_work(&examined), failed_jobs(&notable.groups)))
+        (losses(&notable.groups))
         (lacking_figures(&status, &nodes))
         @if visit.client.may(Operation::Monitor, []) { (charts(&rates)) }
         div.columns #lists {
-            (parts::card("busiest", "Busiest streams", busiest(visit, &status, &nodes)))
-            (parts::card("behind", "Groups that lag most", lagging(visit, &status, &nodes)))
+            (parts::card("busiest", "Busiest streams", busiest(visit, &status, &nodes, !rates.is_empty())))
+            (parts::card("behind", "Groups that lag most", lagging(visit, &status, &notable, &examined)))
         }
     };
     Page::new(View::Overview, "Overview", body).live(true).listing_problems(problems.len())
 }
 
-/// The dead letters of the groups that the user may see, and the groups with the most. `None` if there are none.
-fn failed_jobs(visit: &Visit<'_>, nodes: &Nodes) -> Option<Markup> {
-    let mut groups = visible_groups(visit, nodes);
+async fn examine<'a>(
+    visit: &Visit<'_>,
+    status: &NodeStatus,
+    group: &'a GroupFigures,
+) -> Examined<'a> {
+    if status.waits_for().is_some() {
+        return (group, None);
+    }
+    let causes = timeout(READ_TIMEOUT, async {
+        let key = Bytes::copy_from_slice(&group.key);
+        let backend = visit.client.doing(Operation::ListGroups)?;
+        let status = backend.group(&key, &Bytes::copy_from_slice(&group.group)).await?;
+        causes::read(visit, &key, &status).await
+    });
+    (group, causes.await.ok().and_then(Result::ok))
+}
+
+/// The groups whose work waits for a person. `None` if there are none.
+fn waiting_work(examined: &[Examined<'_>]) -> Option<Markup> {
+    let mut waiting =
+        examined.iter().filter(|(_, causes)| causes.iter().flatten().any(|it| it.needs_person()));
+    let first = waiting.next()?;
+    let others_count = waiting.count() as u64;
+    Some(html! {
+        (group_with_causes(first))
+        @if others_count > 0 { ", and " (units::counted(others_count, "more group", "more groups")) }
+        ". "
+    })
+}
+
+fn group_with_causes((group, causes): &Examined<'_>) -> Markup {
+    html! {
+        (parts::group_of_stream(&group.key, &group.group))
+        @match causes {
+            Some(causes) => { @for cause in causes { (cause) } }
+            None => { " " span.tag { "cause unknown" } }
+        }
+    }
+}
+
+/// The dead letters of the groups, and the group with the most. `None` if there are none.
+fn failed_jobs(groups: &[GroupFigures]) -> Option<Markup> {
+    let mut groups = Vec::from_iter(groups);
     groups.retain(|it| it.dead_letters_at_most() > 0);
     groups.sort_by_key(|it| Reverse(it.dead_letters_at_most()));
     // Groups whose own letters are not counted yet may share a stream.
@@ -71,8 +127,7 @@ fn failed_jobs(visit: &Visit<'_>, nodes: &Nodes) -> Option<Markup> {
 }
 
 /// All losses of the groups' lives. A problem reports only those that the present leader has seen lately.
-fn losses(visit: &Visit<'_>, nodes: &Nodes) -> Markup {
-    let groups = visible_groups(visit, nodes);
+fn losses(groups: &[GroupFigures]) -> Markup {
     let count = groups.iter().filter_map(|it| it.lost).sum();
     html! {
         @if let Some(worst) = groups.iter().max_by_key(|it| it.lost).filter(|_| count > 0) {
@@ -84,34 +139,40 @@ fn losses(visit: &Visit<'_>, nodes: &Nodes) -> Markup {
     }
 }
 
-fn visible_groups<'a>(visit: &Visit<'_>, nodes: &'a Nodes) -> Vec<&'a GroupFigures> {
-    let groups = nodes.values().flat_map(|it| &it.groups);
-    groups.filter(|it| visit.client.may_use(Operation::ListGroups, &it.key)).collect()
-}
-
-fn health(status: &NodeStatus, problems: &[ProblemRecord], failed_jobs: Option<Markup>) -> Markup {
+fn health(
+    status: &NodeStatus,
+    problems: &[ProblemRecord],
+    waiting_work: Option<Markup>,
+    failed_jobs: Option<Markup>,
+) -> Markup {
     let nodes = units::counted(status.peers.len() as u64, "node", "nodes");
     let shards_count = status.map.as_ref().map_or(0, |map| map.len().into());
     let shards = units::counted(shards_count, "shard", "shards");
     html! {
-        @if let Some(missing) = status.waits_for() {
-            p.notice.bad #majority {
-                strong { "No majority. " }
-                "This node waits for " (missing) ". Until then it can neither read nor write."
+            @if let Some(missing) = status.waits_for() {
+                p.notice.bad #majority {
+                    strong { "No majority. " }
+                    "This node waits for " (missing) ". Until then it can neither read nor write."
+                }
+            }
+            @if !problems.is_empty() {
+                (parts::problems(problems))
+            } @else if let Some(waiting_work) = waiting_work {
+                p.notice #problems {
+                    strong { "The cluster is well, but work waits: " } (waiting_work)
+                    @if let Some(failed_jobs) = failed_jobs { "Jobs have failed: " (failed_jobs) }
+                    (nodes) ", " (shards) "."
+                }
+    } @else if let Some(failed_jobs) = failed_jobs {
+                p.notice #problems {
+                    strong { "The cluster is well, but jobs have failed: " }
+                    (failed_jobs)
+                    (nodes) ", " (shards) "."
+                }
+            } @else {
+                p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
             }
         }
-        @if !problems.is_empty() {
-            (parts::problems(problems))
-        } @else if let Some(failed_jobs) = failed_jobs {
-            p.notice #problems {
-                strong { "The cluster is well, but jobs have failed: " }
-                (failed_jobs)
-                (nodes) ", " (shards) "."
-            }
-        } @else {
-            p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
-        }
-    }
 }
 
 /// A notice if nodes are connected but have sent no figures.
@@ -146,7 +207,8 @@ fn charts(rates: &Aged<Rates>) -> Markup {
     }
 }
 
-fn busiest(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
+/// A rate takes two samples, so the first page that is opened has none.
+fn busiest(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes, has_rates: bool) -> Markup {
     if !visit.client.may(Operation::Monitor, []) {
         return parts::empty("Rates and charts need the permission for INFO.", None);
     }
@@ -157,6 +219,9 @@ fn busiest(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
     let mut rates = Vec::from_iter(rates);
     rates.retain(|(key, _)| visit.client.may_use(Operation::ListStreams, key));
     rates.sort_by_key(|(_, rate)| Reverse(*rate));
+    if rates.is_empty() && !has_rates {
+        return parts::empty("Measuring…", None);
+    }
     let Some(&(_, highest)) = rates.first() else {
         let command = format!("{} -r 600 -i 0.1 XADD orders '*' item 7", visit.redis_cli());
         return empty_list(status, "Nothing was appended in the last seconds. Try:", command);
@@ -173,21 +238,28 @@ fn stream_row(key: &[u8], rate: u64, highest: u64) -> Markup {
     }
 }
 
-fn lagging(visit: &Visit<'_>, status: &NodeStatus, nodes: &Nodes) -> Markup {
-    let mut groups = visible_groups(visit, nodes);
-    groups.sort_by_key(|it| Reverse(it.unhandled()));
-    if groups.is_empty() {
+fn lagging(
+    visit: &Visit<'_>,
+    status: &NodeStatus,
+    notable: &Notable,
+    examined: &[Examined<'_>],
+) -> Markup {
+    if examined.is_empty() {
         let command = format!("{} XGROUP CREATE orders billing 0 MKSTREAM", visit.redis_cli());
         let text = "No consumer group was found. A new one shows up within 5 s:";
-        return empty_list(status, text, command);
+        return html! { (empty_list(status, text, command)) (notable.others(0)) };
     }
-    table(&GROUP_COLUMNS, groups.into_iter().take(LISTED_MAX).map(group_row))
+    html! {
+        (table(&GROUP_COLUMNS, examined.iter().take(LISTED_MAX).map(group_row)))
+        (notable.others(LISTED_MAX))
+    }
 }
 
-fn group_row(group: &GroupFigures) -> Markup {
-    let dead_letters = Link::dead_letters(&group.dead_letter_key);
+fn group_row(examined: &Examined<'_>) -> Markup {
+    let group = examined.0;
+    let dead_letters = Link::dead_letters_of(&group.dead_letter_key, &group.key, &group.group);
     html! {
-        td { (parts::group_of_stream(&group.key, &group.group)) }
+        td { (group_with_causes(examined)) }
         td.number { (units::count(group.lag)) }
         td.number { (units::count(group.pending)) }
         td.number.wide {

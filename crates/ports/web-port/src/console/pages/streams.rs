@@ -8,6 +8,7 @@ use port_common::rights::Operation;
 use streams::reply::StreamStatus;
 
 use super::stream::oldest_id;
+use crate::console::forms;
 use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
@@ -41,7 +42,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
 
     let list = if !page.items.is_empty() {
         list(visit, &page.items).await
-    } else if prefix.is_some() || page.next.is_some() || visit.params.has("from") {
+    } else if prefix.is_some() || visit.params.has("from") {
         parts::empty("No stream was found.", None)
     } else {
         let command = format!("{} XADD orders '*' item 7", visit.redis_cli());
@@ -67,11 +68,7 @@ fn new_stream(visit: &Visit<'_>) -> Markup {
     if !may(Operation::Append) && !may(Operation::CreateGroup) {
         return Markup::default();
     }
-    let inputs = html! {
-        (Input::new("Name", "key").example("orders").required())
-        (Input::new("Its first consumer group, if any", "group").example("billing"))
-    };
-    form::folded("New stream", &Link::action(Action::CreateStream), "Create", inputs)
+    forms::new_stream().folded(&Link::action(Action::CreateStream))
 }
 
 async fn list(visit: &Visit<'_>, streams: &[StreamStatus]) -> Markup {

@@ -17,7 +17,8 @@ const PREVIEW_BINARY_BYTES_MAX: usize = 32;
 /// The most fields of an entry that a page shows. An export includes all fields.
 const FIELDS_MAX: usize = 200;
 const VALUE_BYTES_MAX: usize = 64 << 10;
-const HEX_BYTES_MAX: usize = 4 << 10;
+/// No export has the results of jobs, so a page shows each whole.
+const HEX_BYTES_MAX: usize = streams::limits::RESULT_BYTES_MAX;
 
 const HEX_LINE_BYTES: usize = 16;
 
@@ -44,7 +45,7 @@ fn value_preview(value: &[u8]) -> Markup {
         @if value.len() > PREVIEW_BINARY_BYTES_MAX && as_text(value).is_none() {
             span.muted { "binary, " (units::size(value.len() as u64)) }
         } @else {
-            bdi { (names::short(value)) }
+            bdi { (names::short_prose(value)) }
         }
     }
 }
@@ -62,7 +63,7 @@ pub(crate) fn all(fields: &Texts) -> Markup {
     }
 }
 
-fn value_box(value: &[u8]) -> Markup {
+pub(crate) fn value_box(value: &[u8]) -> Markup {
     let (text, shown_bytes) = readable(value);
     let size = units::size(value.len() as u64);
     html! {

@@ -25,6 +25,9 @@ pub(crate) struct Page {
     parent: Option<(Link, String)>,
     /// Whether the console's script refreshes this page each second.
     is_live: bool,
+    /// For the response to a form: the address that the script puts into the browser's history. The button Back would
+    /// otherwise have to send the form again.
+    address: Option<Link>,
     pub(crate) status: StatusCode,
     /// The problems of the whole cluster, if the page lists them. Other pages don't wait for the peers, and count the
     /// problems that this node sees.
@@ -69,6 +72,7 @@ impl Page {
             section: None,
             parent: None,
             is_live: false,
+            address: None,
             status: StatusCode::OK,
             problems_count: None,
             body,
@@ -81,6 +85,10 @@ impl Page {
 
     pub(crate) fn live(self, is_live: bool) -> Self {
         Self { is_live, ..self }
+    }
+
+    pub(crate) fn standing_for(self, address: Link) -> Self {
+        Self { address: Some(address), ..self }
     }
 
     pub(crate) fn below(self, link: Link, name: &[u8]) -> Self {
@@ -134,7 +142,7 @@ impl Page {
 
     fn main(&self, frame: &Frame<'_>) -> Markup {
         html! {
-            main #main data-live[self.is_live] {
+            main #main data-live[self.is_live] data-address=[&self.address] {
                 div.title #title {
                     @if let Some((link, name)) = &self.parent {
                         a href=(link) { bdi { (name) } }

@@ -49,6 +49,11 @@ impl Link {
         Self::to(View::DeadLetters).name("key", key)
     }
 
+    /// The dead letters of one group in the stream `dead`, which other groups may share.
+    pub(crate) fn dead_letters_of(dead: &[u8], key: &[u8], group: &[u8]) -> Self {
+        Self::dead_letters(dead).name("source", key).name("group", group)
+    }
+
     pub(crate) fn export(key: &[u8]) -> Self {
         Self::endpoint(Endpoint::Export).name("key", key)
     }
@@ -66,6 +71,10 @@ impl Link {
     pub(crate) fn with(mut self, param: &str, value: impl Display) -> Self {
         self.params.push((param.to_owned(), value.to_string()));
         self
+    }
+
+    pub(crate) fn with_all<'a>(self, params: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        params.into_iter().fold(self, |link, (param, value)| link.with(param, value))
     }
 
     pub(crate) fn with_some(self, param: &str, value: Option<impl Display>) -> Self {

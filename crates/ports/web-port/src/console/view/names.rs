@@ -10,21 +10,42 @@ use maud::{Markup, html};
 const SHOWN_BYTES_MAX: usize = 200;
 
 pub(crate) fn text(name: &[u8]) -> String {
+    escaped(name, |_| false, r"\\")
+}
+
+/// Formats what people read rather than type, such as a value or a reason. Its backslashes, its white space and its marks of
+/// direction stay as they are.
+pub(crate) fn prose(value: &[u8]) -> String {
+    escaped(
+        value,
+        |char| char.is_ascii_whitespace() || matches!(char, '\u{200e}' | '\u{200f}'),
+        r"\",
+    )
+}
+
+fn escaped(bytes: &[u8], is_kept: fn(char) -> bool, backslash: &str) -> String {
     let mut text = String::new();
     let escape = |text: &mut String, bytes: &[u8]| {
         bytes.iter().for_each(|byte| write!(text, "\\x{byte:02x}").expect("a string grows"));
     };
-    for chunk in name.utf8_chunks() {
+    for chunk in bytes.utf8_chunks() {
         for char in chunk.valid().chars() {
             match char {
-                '\\' => text.push_str("\\\\"),
-                _ if is_hidden(char) => escape(&mut text, char.to_string().as_bytes()),
-                _ => text.push(char),
+                '\\' => text.push_str(backslash),
+                _ if is_kept(char) || !is_hidden(char) || joins(&text, char) => text.push(char),
+                _ => escape(&mut text, char.to_string().as_bytes()),
             }
         }
         escape(&mut text, chunk.invalid());
     }
     text
+}
+
+/// Whether a character without a width shapes the text before it, as in Persian words and in joined emoji. Behind an ASCII
+/// letter it would only make two names look the same.
+fn joins(before: &str, char: char) -> bool {
+    matches!(char, '\u{200c}' | '\u{200d}')
+        && before.ends_with(|last: char| !last.is_ascii() && !is_hidden(last))
 }
 
 /// Decodes a name that [`text`] has escaped. A backslash that begins neither `\\` nor `\xNN` is taken
@@ -50,19 +71,24 @@ pub(crate) fn bytes(text: &str) -> Bytes {
 
 /// The beginning of a name, as text.
 pub(crate) fn short(name: &[u8]) -> String {
-    cut(name, SHOWN_BYTES_MAX)
+    cut(name, SHOWN_BYTES_MAX, text)
 }
 
-/// The first `bytes_max` bytes of a name at most, as text. A character is never cut in the middle.
-pub(crate) fn cut(name: &[u8], bytes_max: usize) -> String {
-    if name.len() <= bytes_max {
-        return text(name);
+/// The beginning of a value, as [`prose`].
+pub(crate) fn short_prose(value: &[u8]) -> String {
+    cut(value, SHOWN_BYTES_MAX, prose)
+}
+
+/// Formats the first `bytes_max` bytes at most. A character is never cut in the middle.
+pub(crate) fn cut(bytes: &[u8], bytes_max: usize, format: fn(&[u8]) -> String) -> String {
+    if bytes.len() <= bytes_max {
+        return format(bytes);
     }
-    let mut beginning = &name[..bytes_max];
+    let mut beginning = &bytes[..bytes_max];
     if let Some(last) = beginning.utf8_chunks().last() {
         beginning = &beginning[..bytes_max - last.invalid().len()];
     }
-    text(beginning) + "…"
+    format(beginning) + "…"
 }
 
 /// A name as one word of a shell's command; `None` if it is too long to show, or has a byte that
@@ -114,9 +140,18 @@ mod tests {
     }
 
     #[test]
+    fn ordinary_writing_is_not_escaped() {
+        for word in ["می\u{200c}خواهم", "👩\u{200d}💻", "❤\u{fe0f}\u{200d}🔥"] {
+            assert_eq!(text(word.as_bytes()), word);
+        }
+        assert_eq!(text("a\u{200c}b".as_bytes()), r"a\xe2\x80\x8cb");
+        assert_eq!(prose(b"C:\\dir\n\tnext\x07"), "C:\\dir\n\tnext\\x07");
+    }
+
+    #[test]
     fn a_long_name_is_cut_between_characters() {
-        assert_eq!(cut("größe".as_bytes(), 3), "gr…");
-        assert_eq!(cut("größe".as_bytes(), 4), "grö…");
+        assert_eq!(cut("größe".as_bytes(), 3, text), "gr…");
+        assert_eq!(cut("größe".as_bytes(), 4, text), "grö…");
     }
 
     #[test]

@@ -47,6 +47,16 @@ pub(crate) fn link_button(target: &Link, text: &str) -> Markup {
     html! { a.button href=(target) { (text) } }
 }
 
+/// The links to the first and to the next groups of a stream, on the page `first`.
+pub(crate) fn groups_pager(first: &Link, has_earlier: bool, next: Option<&[u8]>) -> Markup {
+    html! {
+        div.tools {
+            @if has_earlier { (link_button(first, "First groups")) }
+            @if let Some(next) = next { (link_button(&first.clone().name("groups", next), "More groups")) }
+        }
+    }
+}
+
 /// A link whose text is the name of a stream or group.
 pub(crate) fn named_link(target: &Link, name: &[u8]) -> Markup {
     html! { a href=(target) { (names::shown(name)) } }
@@ -68,9 +78,13 @@ pub(crate) fn hidden(link: &Link) -> Markup {
 }
 
 pub(crate) fn failure(failure: &CallFailure) -> Markup {
+    failure_saying(failure, failure.message())
+}
+
+pub(crate) fn failure_saying(failure: &CallFailure, message: &str) -> Markup {
     html! {
         div.notice.bad role="alert" {
-            p.sentence { (failure.message()) "." }
+            p.sentence { (message) "." }
             @if failure.outcome() == Outcome::Unknown {
                 p { "The change may have happened all the same. Look before you repeat it." }
             }

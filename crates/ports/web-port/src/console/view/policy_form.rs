@@ -1,15 +1,14 @@
 //! Renders the form inputs for a consumer group's policy, one per option, and parses the submitted
 //! values.
 
-use base::{Feature, Format};
-use maud::{Markup, html};
+use base::Format;
 use port_common::failure::CallFailure;
 use port_common::group::declare::usual_dead_letter_stream;
-use streams::policy::{Policy, PolicyOption, PolicyPatch, Range, Value};
+use streams::policy::{Policy, PolicyOption, Range, Value};
 
-use super::form::{self, Input};
+use super::form::{self, Form, Input, Kind};
 use super::{names, units};
-use crate::params::Params;
+use crate::params::{self, Params};
 
 /// The name of an option's input. It has no suffix `_ms`, because times are typed with their units.
 fn input_name(option: PolicyOption) -> &'static str {
@@ -17,7 +16,7 @@ fn input_name(option: PolicyOption) -> &'static str {
 }
 
 /// The label of an option's input, and the example that an empty one shows.
-fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
+pub(crate) fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
     let (label, example) = match option {
         PolicyOption::AckWait => ("Time to acknowledge (ACKWAIT)", "none, or 30s"),
         PolicyOption::Backoff => ("Retry delays (BACKOFF)", "none, or 1s, 10s, 1m"),
@@ -45,58 +44,63 @@ fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String) {
     (label, example.to_owned())
 }
 
-/// The inputs for the options that the cluster's format allows, for a group of the stream `key`.
-pub(crate) fn inputs(policy: &Policy, key: &[u8], format: Format) -> Markup {
+/// The form with the options that the cluster's format allows, for a group of the stream `key`.
+pub(crate) fn of(policy: &Policy, key: &[u8], format: Format) -> Form {
     let is_allowed = |option: &PolicyOption| format.has(option.row().feature);
     let mut options = Vec::from_iter(PolicyOption::ALL.iter().copied().filter(is_allowed));
     options.sort_by_key(|option| option.row().range == Range::Flag);
-    html! {
-        @for option in options { (input(option, policy.get(option), key)) }
-        small.muted { "With all of this empty, the group has no policy." }
+    Form {
+        title: "Edit the policy",
+        button: "Save",
+        inputs: options.into_iter().map(|option| input(option, policy, key)).collect(),
+        hint: Some("With all of this empty, the group has no policy.".to_owned()),
     }
 }
 
-fn input(option: PolicyOption, value: Option<Value>, key: &[u8]) -> Markup {
+fn input(option: PolicyOption, policy: &Policy, key: &[u8]) -> Input {
     let (label, example) = wording(option, key);
-    let range = option.row().range;
-    if range == Range::Flag {
-        return form::checkbox(label, input_name(option), value.is_some());
+    let input = Input::new(label, input_name(option));
+    match option.row().range {
+        Range::Flag => input.of_kind(Kind::Checkbox).editing(policy.get(option).map(|_| 1)),
+        _ => input.example(example).editing(text(option, policy)),
     }
-    let text = value.map(|value| match value {
-        Value::Flag => String::new(),
-        Value::Number(ms) if range == Range::Millis => units::exact_span(ms),
+}
+
+/// The value of an option as people type it; `None` if it is not set.
+pub(crate) fn text(option: PolicyOption, policy: &Policy) -> Option<String> {
+    Some(match policy.get(option)? {
+        Value::Flag => "set".to_owned(),
+        Value::Number(ms) if option.row().range == Range::Millis => units::exact_span(ms),
         Value::Number(number) => number.to_string(),
         Value::Steps(steps) => units::exact_spans(&steps),
-        Value::Name(name) => names::text(&name).to_string(),
-    });
-    html! { (Input::new(label, input_name(option)).value(text).example(example)) }
+        Value::Name(name) => names::text(&name),
+    })
 }
 
-/// What a submitted form changes. A form from before an upgrade has no inputs for the options of newer
-/// features, so those are kept.
-pub(crate) fn submitted(params: &Params) -> Result<PolicyPatch, CallFailure> {
-    let has_input = |option: &PolicyOption| params.all(input_name(*option)).next().is_some();
-    let is_shown = |feature: Feature| {
-        feature == Feature::Policies
-            || PolicyOption::ALL.iter().any(|it| it.row().feature == feature && has_input(it))
-    };
-    let shown = PolicyOption::ALL.iter().copied().filter(|option| is_shown(option.row().feature));
-    let changes = shown.map(|option| Ok((option, typed(params, option)?)));
-    port_common::policy::patch(changes.collect::<Result<Vec<_>, CallFailure>>()?)
+/// The options that the user has edited, each with its new value if it has one.
+pub(crate) fn submitted(
+    params: &Params,
+) -> Result<Vec<(PolicyOption, Option<Value>)>, CallFailure> {
+    let edited = PolicyOption::ALL
+        .iter()
+        .filter_map(|it| Some((*it, form::edited(params, input_name(*it))?)));
+    edited
+        .map(|(option, text)| {
+            Ok((option, (!text.is_empty()).then(|| typed(option, text)).transpose()?))
+        })
+        .collect()
 }
 
-fn typed(params: &Params, option: PolicyOption) -> Result<Option<Value>, CallFailure> {
+fn typed(option: PolicyOption, text: &str) -> Result<Value, CallFailure> {
     let name = input_name(option);
-    let Some(text) = params.get(name) else { return Ok(None) };
     let span = |text| units::parse_ms(name, text);
     Ok(match option.row().range {
-        Range::Flag => params.is_checked(name).then_some(Value::Flag),
-        Range::Count(_) | Range::Percent => params.number(name)?.map(Value::Number),
-        Range::Millis => Some(Value::Number(span(text)?)),
-        Range::Steps => Some(Value::Steps(text.split(',').map(span).collect::<Result<_, _>>()?)),
-        // A phone adds a space behind a word.
-        Range::Field => Some(Value::Name(names::bytes(text.trim()))),
-        Range::Key => Some(Value::Name(names::bytes(text))),
+        Range::Flag if text == "1" => Value::Flag,
+        Range::Flag => return Err(params::invalid(name, text, "1 or empty")),
+        Range::Count(_) | Range::Percent => Value::Number(params::number(name, text)?),
+        Range::Millis => Value::Number(span(text)?),
+        Range::Steps => Value::Steps(text.split(',').map(span).collect::<Result<_, _>>()?),
+        Range::Field | Range::Key => Value::Name(names::bytes(text)),
     })
 }
 
@@ -107,7 +111,9 @@ mod tests {
     #[test]
     fn fuzz_http_forms() {
         let corpus = [b"ack_wait=30s&backoff=1s,10s&fair_by=k&per_key=2".to_vec()];
-        let is_accepted = |bytes: &[u8]| submitted(&Params::default().and(bytes)).is_ok();
+        let is_accepted = |bytes: &[u8]| {
+            submitted(&Params::default().and(bytes)).and_then(port_common::policy::patch).is_ok()
+        };
         fuzz::feed_varied("forms", 10_000, &corpus, is_accepted);
     }
 }

@@ -1,42 +1,48 @@
 //! Renders the reason for which an entry's processing has failed. A reason is often a stack trace, of
-//! which lists and filters show one line.
+//! which lists and filters use one line.
 
 use maud::{Markup, html};
 
 use super::names;
 
-const HEADLINE_BYTES_MAX: usize = 70;
+/// A list shows so many characters from each end of a long line. Its end often has the code of the error.
+const END_CHARS: usize = 35;
 
-/// The most bytes of a reason that are shown. A consumer can't state a reason this long, but any entry can be
+/// The most bytes of a reason that are used. A consumer can't state a reason this long, but any entry can be
 /// appended to a dead-letter stream.
-const SHOWN_BYTES_MAX: usize = 4 << 10;
+const BYTES_MAX: usize = 4 << 10;
 
 /// The first line of a Python traceback. The traceback's last line names the exception.
 const TRACEBACK: &[u8] = b"Traceback (most recent call last):";
 
-fn lines(reason: &[u8]) -> impl Iterator<Item = &[u8]> {
-    reason.trim_ascii().split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end)
-}
-
-/// Summarises a failure reason in one shortened line: its first line, or the last line of a traceback.
-/// Dead letters are counted and filtered by this summary.
-pub(crate) fn headline(reason: &[u8]) -> String {
-    let mut lines = lines(reason);
+/// The first line of a reason, or the last line of a traceback. Dead letters are counted and filtered by it.
+pub(crate) fn headline(reason: &[u8]) -> Vec<u8> {
+    let mut lines = reason.trim_ascii().split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end);
     let first = lines.next().unwrap_or_default();
-    let line = match (first.strip_suffix(TRACEBACK), lines.last()) {
+    let mut line = match (first.strip_suffix(TRACEBACK), lines.next_back()) {
         (Some(before), Some(last)) => [before, last.trim_ascii()].concat(),
         _ => first.to_vec(),
     };
-    names::cut(&line, HEADLINE_BYTES_MAX)
+    line.truncate(BYTES_MAX);
+    line
 }
 
-/// Renders a failure reason up to [`SHOWN_BYTES_MAX`], keeping its line breaks and tabs.
+/// Renders the [`headline`] of a reason, without its middle if it is long.
+pub(crate) fn short(reason: &[u8]) -> Markup {
+    let line = names::prose(&headline(reason));
+    let chars = Vec::from_iter(line.chars());
+    html! {
+        @if let Some(end) = chars.len().checked_sub(END_CHARS).filter(|end| *end > END_CHARS) {
+            bdi title=(line) { (String::from_iter(&chars[..END_CHARS])) "…" (String::from_iter(&chars[end..])) }
+        } @else {
+            bdi { (line) }
+        }
+    }
+}
+
+/// Renders a reason with its line breaks and tabs.
 pub(crate) fn with_lines(reason: &[u8]) -> Markup {
-    let with_tabs =
-        |line: &[u8]| Vec::from_iter(line.split(|byte| *byte == b'\t').map(names::text)).join("\t");
-    let shown = reason.get(..SHOWN_BYTES_MAX).unwrap_or(reason);
-    let text = Vec::from_iter(lines(shown).map(with_tabs)).join("\n");
-    html! { bdi.name { (text) @if shown.len() < reason.len() { "…" } } }
+    html! { bdi.name { (names::cut(reason.trim_ascii(), BYTES_MAX, names::prose)) } }
 }
 
 #[cfg(test)]
@@ -47,8 +53,14 @@ mod tests {
     fn a_stack_trace_is_listed_by_its_exception_and_shown_with_its_lines() {
         let java = b"rejected: IOException: <closed>\r\n\tat Shop.bill\r\n";
         let python = b"rejected: Traceback (most recent call last):\n  File \"a\"\nKeyError: 7\n";
-        assert_eq!(headline(java), "rejected: IOException: <closed>");
-        assert_eq!(headline(python), "rejected: KeyError: 7");
-        assert!(with_lines(java).into_string().contains("&lt;closed&gt;\n\tat Shop.bill<"));
+        assert_eq!(headline(java), b"rejected: IOException: <closed>");
+        assert_eq!(headline(python), b"rejected: KeyError: 7");
+        assert!(with_lines(java).into_string().contains("&lt;closed&gt;\r\n\tat Shop.bill<"));
+    }
+
+    #[test]
+    fn a_long_reason_is_shown_with_its_end() {
+        let reason = "é".repeat(100) + " failed: 503";
+        assert!(short(reason.as_bytes()).into_string().ends_with("é failed: 503</bdi>"));
     }
 }

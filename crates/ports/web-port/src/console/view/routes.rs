@@ -104,6 +104,8 @@ worded! {
         Redriven = "redriven",
         Created = "created",
         Saved = "saved",
+        /// A form was sent as it was shown.
+        Unchanged = "unchanged",
         /// A stream was deleted.
         Deleted = "deleted",
         /// A consumer was deleted.

@@ -2,6 +2,8 @@
 
 use maud::{Markup, html};
 use streams::DeadLetterMetadata;
+use streams::defaults::PrefixDefaults;
+use streams::forecast::{Forecast, Idleness};
 use streams::limits::DELIVERIES_MAX;
 use streams::policy::{Due, Fate, Policy, Retention};
 use streams::reply::{GroupStatus, PendingStatus};
@@ -113,6 +115,35 @@ pub(crate) fn retention(retention: Retention) -> String {
     limits.extend(retention.bytes.map(units::exact_size));
     limits.extend(retention.entries.map(units::entries));
     if limits.is_empty() { "everything".to_owned() } else { limits.join(", ") }
+}
+
+/// Describes a stream's retention, and where it comes from.
+pub(crate) fn retention_with_origin(forecast: &Forecast) -> String {
+    let limits = retention(forecast.retention());
+    match &forecast.defaults {
+        _ if forecast.own_retention.is_set() => format!("{limits}, by its own retention"),
+        Some(it) if it.retention.is_set() => {
+            format!("{limits}, by the defaults of {}", names::short(&it.prefix))
+        }
+        Some(_) | None => limits,
+    }
+}
+
+/// Says when a stream is deleted for being idle; `None` if it never is.
+pub(crate) fn idleness(forecast: &Forecast) -> Option<String> {
+    let PrefixDefaults { prefix, idle_ms, .. } = forecast.defaults.as_ref()?;
+    let rule = format!(
+        "The defaults of {} delete a stream after {} without an append.",
+        names::short(prefix),
+        units::exact_span((*idle_ms)?)
+    );
+    match forecast.idleness {
+        Idleness::Unlimited => None,
+        Idleness::DeletedIn(ms) => Some(format!("{rule} This one goes in {}.", units::span(ms))),
+        Idleness::Needed => Some(format!(
+            "{rule} This one stays while it has unfinished jobs, scheduled entries or dead letters."
+        )),
+    }
 }
 
 fn deliveries_text(count: u64) -> String {

@@ -79,6 +79,11 @@ pub(crate) fn age(id: EntryId, now_ms: u64) -> String {
     if TIMES_MS.contains(&id.ms) { ago(now_ms.saturating_sub(id.ms)) } else { String::new() }
 }
 
+/// Whether an id is a time that has passed, so that the next new entry gets a greater one.
+pub(crate) fn is_past(id: EntryId, now_ms: u64) -> bool {
+    (TIMES_MS.start..now_ms).contains(&id.ms)
+}
+
 /// An exact length of time, which [`parse_ms`] reads back.
 pub(crate) fn exact_span(ms: u64) -> String {
     // `humantime` would write 45 days as a month, days, hours, minutes and seconds.
@@ -128,6 +133,20 @@ pub(crate) fn parse_place(what: &str, text: &str, now_ms: u64) -> Result<EntryId
     place.ok_or_else(|| invalid(what, text, &format!("an id, {}", times::PAST_FORMS)))
 }
 
+/// As [`parse_place`], for the end of a range: the last id that the text stands for. A day is meant whole, and so is a
+/// second, since pages show times without milliseconds.
+pub(crate) fn parse_end(what: &str, text: &str, now_ms: u64) -> Result<EntryId, CallFailure> {
+    let first = parse_place(what, text, now_ms)?;
+    Ok(match (params::id(what, text), times::past_period_ms(text, now_ms)) {
+        (Ok(id), _) if text.contains('-') => id,
+        (Err(_), Some(period)) if period.end().is_multiple_of(SECOND_MS) => {
+            EntryId::new(period.end() + SECOND_MS - 1, u64::MAX)
+        }
+        (Err(_), Some(period)) => EntryId::new(*period.end(), u64::MAX),
+        (Ok(_), _) | (Err(_), None) => EntryId::new(first.ms, u64::MAX),
+    })
+}
+
 /// Parses a moment in the future: a time in UTC, or a duration from now.
 pub(crate) fn parse_when(what: &str, text: &str, now_ms: u64) -> Result<When, CallFailure> {
     let text = text.trim();
@@ -173,6 +192,15 @@ mod tests {
         assert_eq!(when("1970-01-02"), Some(When::AtMs(86_400_000)));
         for slip in ["1970-01-01 00:01", "15", "15m ago"] {
             assert_eq!(when(slip), None, "{slip}");
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_range_includes_all_that_its_text_names() {
+        let end = |text| parse_end("until", text, 1_000_000).unwrap();
+        assert_eq!(end("5-1"), EntryId::new(5, 1));
+        for (text, ms) in [("5", 5), ("1970-01-01 00:00:01", 1999), ("1970-01-01", DAY_MS - 1)] {
+            assert_eq!(end(text), EntryId::new(ms, u64::MAX), "{text}");
         }
     }
 

@@ -21,7 +21,7 @@ use crate::console::scan::scan;
 use crate::console::view::link::Link;
 use crate::console::view::routes::Action;
 use crate::console::view::table::{Column, table};
-use crate::console::view::{form, parts, reasons, sentences, units};
+use crate::console::view::{fields, form, parts, sentences, units};
 
 /// The most groups for which the page shows the entry's state. Each may take a search of its dead letters.
 const GROUPS_MAX: u64 = 10;
@@ -42,7 +42,8 @@ enum Letter {
 impl Subject<'_> {
     pub(super) async fn groups(&self) -> Result<Markup, CallFailure> {
         let backend = self.visit.client.doing(Operation::ListGroups)?;
-        let page = backend.groups(&self.key, Bytes::new(), GROUPS_MAX).await?;
+        let from = self.visit.name("groups").unwrap_or_default();
+        let page = backend.groups(&self.key, from, GROUPS_MAX).await?;
         if page.items.is_empty() {
             return Ok(parts::empty("The stream has no consumer group.", None));
         }
@@ -59,9 +60,10 @@ impl Subject<'_> {
                 td { (fate) }
             });
         }
+        let first = Link::entry(&self.key, self.id);
         Ok(html! {
+            (parts::groups_pager(&first, self.visit.params.has("groups"), page.next.as_deref()))
             (table(&GROUP_COLUMNS, rows))
-            @if page.next.is_some() { p.muted { "The stream has more groups." } }
         })
     }
 
@@ -100,7 +102,9 @@ impl Subject<'_> {
                 .await?
                 .unwrap_or_else(|| html! { "It has just ended." }),
             JobState::Ended { end, ended_ms } => self.ended(group, end, *ended_ms).await?,
-            JobState::Unknown => self.dead_or(group, "acknowledged, cancelled", unknown()).await?,
+            JobState::Unknown => {
+                self.dead_or(group, "acknowledged, cancelled", self.unknown()).await?
+            }
         };
         let cancel = self.to(Action::CancelJob).name("group", name);
         Ok(html! {
@@ -126,7 +130,7 @@ impl Subject<'_> {
                 span.tag.good { "done" } (when)
                 @if *result == JobResult::Dropped { " Its result was dropped." }
                 @if let Some(value) = result.value() {
-                    div { span.muted { "Result: " } (reasons::with_lines(value)) }
+                    div { span.muted { "Result: " } (fields::value_box(value)) }
                 }
             },
             End::Dead { reason: why } => html! {
@@ -142,6 +146,17 @@ impl Subject<'_> {
                 html! { span.tag { "cancelled" } (when) (reason(why)) }
             }
         })
+    }
+
+    fn unknown(&self) -> Markup {
+        html! {
+            span.tag { "unknown" }
+            @if self.entry.is_some() {
+                " The group doesn't have it: it was acknowledged, cancelled or skipped. A group with KEEPOUTCOMES remembers which."
+            } @else {
+                " The group knows nothing of this id."
+            }
+        }
     }
 
     /// Says why the entry is pending in a group, if it is.
@@ -164,6 +179,9 @@ impl Subject<'_> {
     async fn inferred_fate(&self, group: &GroupStatus) -> Result<Markup, CallFailure> {
         if let Some(pending) = self.pending_in(group, "pending").await? {
             return Ok(pending);
+        }
+        if self.entry.is_none() && self.may(Operation::Range) {
+            return self.dead_or(group, "acknowledged, removed", self.unknown()).await;
         }
         let name = &group.info.name;
         let holds = holds::read(self.visit, &self.key, name, 0).await?;
@@ -225,8 +243,10 @@ impl Subject<'_> {
     /// Searches a group's dead letters for the entry.
     async fn find_letter(&self, group: &GroupStatus) -> Result<Letter, CallFailure> {
         let Some(key) = dead_letter_key(group) else { return Ok(Letter::Missing) };
-        let perhaps =
-            Letter::Perhaps(Link::dead_letters(key).with("q", format!("weir-id={}", self.id)));
+        let perhaps = Letter::Perhaps(
+            Link::dead_letters_of(key, &self.key, &group.info.name)
+                .with("q", format!("weir-id={}", self.id)),
+        );
         if !self.visit.client.may_use(Operation::RangeBack, key) {
             return Ok(perhaps);
         }
@@ -249,13 +269,6 @@ impl Subject<'_> {
 /// The group's dead-letter stream, unless that is empty.
 fn dead_letter_key(group: &GroupStatus) -> Option<&Bytes> {
     group.policy.as_ref()?.dead_letter_stream.as_ref().filter(|_| group.dead_letters_count > 0)
-}
-
-fn unknown() -> Markup {
-    html! {
-        span.tag { "unknown" } " The group doesn't have it: it was acknowledged, cancelled or skipped. "
-        "A group with KEEPOUTCOMES remembers which."
-    }
 }
 
 fn not_delivered(group: &GroupStatus, holds: &Holds) -> Markup {
