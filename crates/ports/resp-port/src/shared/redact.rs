@@ -36,11 +36,12 @@ fn names_password(name: &[u8]) -> bool {
 pub(crate) fn for_audit(spec: &Spec, args: &[Bytes]) -> String {
     let sets_user = spec.name == "SETUSER";
     audit::words(args, |at, word| {
-        // The first argument is a name, unless somebody has forgotten that of a user.
-        if sets_user {
-            at >= 2 && acl::is_secret(word)
-        } else {
-            at > 2 && names_password(&args[at - 1])
+        match at {
+            0 | 1 => false,
+            // This is a name, unless somebody has forgotten that of the user.
+            2 => sets_user && matches!(word, [b'>' | b'<', ..]),
+            _ if sets_user => acl::is_secret(word),
+            _ => names_password(&args[at - 1]),
         }
     })
 }

@@ -171,6 +171,7 @@ fn a_vacuum_deletes_a_file_that_was_put_back_after_its_repair() {
     drop(archive);
     let archive = machine.open();
     archive.allow_deleting_strays();
+    machine.run_for(&archive, 5);
     repair(&machine, &archive, &parts);
     machine.disk.rename(aside, &file).unwrap();
     archive.retire_files().unwrap();
