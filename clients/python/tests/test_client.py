@@ -32,11 +32,7 @@ def test_entries_are_appended_once_scheduled_and_read(weir_client: weir.Client) 
     assert weir_client.append("s", {"text": "again"}, request_id="7", first_wins=True) == first
     assert weir_client.unschedule("s", weir_client.schedule("s", {"text": "never"}, delay=3600))
     weir_client.schedule("s", {"text": "later"}, delay=0.05)
-
-    async def next_text() -> str:
-        return (await anext(aiter(weir.AsyncClient(weir_client).follow("s", after=first))))["text"]
-
-    assert asyncio.run(next_text()) == "later"
+    assert next(iter(weir_client.follow("s", after=first)))["text"] == "later"
     assert [entry["text"] for entry in weir_client.read("s")] == ["Köln", "later"]
     assert [entry.raw("bytes") for entry in weir_client.read("s", limit=1)] == [b"\xff"]
 
@@ -118,7 +114,7 @@ def test_dead_letters_are_counted_and_redriven(weir_client: weir.Client) -> None
 
 
 @pytest.mark.parametrize("is_async", [False, True])
-def test_each_of_many_concurrent_appends_has_its_own_outcome(weir_client: weir.Client, is_async: bool) -> None:
+def test_each_of_many_concurrent_appends_has_its_own_outcome(weir_server: weir.testing.Server, weir_client: weir.Client, is_async: bool) -> None:
     weir_client.group("full", "g").declare(max_backlog=5)
     streams = ["full", "free"] * 100
 
@@ -129,8 +125,8 @@ def test_each_of_many_concurrent_appends_has_its_own_outcome(weir_client: weir.C
             return error
 
     async def append_all() -> list[str | BaseException]:
-        client = weir.AsyncClient(weir_client)
-        return await asyncio.gather(*(client.append(it, {"n": n}) for n, it in enumerate(streams)), return_exceptions=True)
+        async with weir.aio.Client(weir_server.grpc) as client:
+            return await asyncio.gather(*(client.append(it, {"n": n}) for n, it in enumerate(streams)), return_exceptions=True)
 
     with ThreadPoolExecutor(20) as threads:
         outcomes = asyncio.run(append_all()) if is_async else list(threads.map(append, range(len(streams))))
@@ -294,15 +290,6 @@ client.append("jobs", dict(n=1))
 client.group("jobs", "g").declare().worker(lambda job: os.fork()).run()
 """
     assert subprocess.check_output([sys.executable, "-c", program], text=True) == "{True}\n"
-
-
-def test_appends_in_an_outage_fail_without_the_default_executor(weir_server: weir.testing.Server) -> None:
-    async def append_all() -> list[str | BaseException]:
-        await asyncio.get_running_loop().shutdown_default_executor()
-        client = weir.AsyncClient(weir.Client(weir_server.resp, timeout=0.2))
-        return await asyncio.gather(*(client.append("s", {"n": n}) for n in range(2500)), return_exceptions=True)
-
-    assert {type(it) for it in asyncio.run(append_all())} == {weir.Unavailable}
 
 
 def test_a_handler_that_blocks_the_loop_times_out_alone(weir_client: weir.Client) -> None:

@@ -243,7 +243,7 @@ pub(crate) struct Status {
 ///
 /// The output of `weir read --json` is valid input: {"id": "5-1", "fields": {"item": "7"}} or, if
 /// names repeat or are not text, {"fields": [["item", "7"], ["item", "8"]]}. With --keep-ids an
-/// entry keeps its "id". The input may be UTF-16 and may begin with a byte-order mark.
+/// entry keeps its "id". The input may be UTF-16 if it begins with a byte-order mark.
 ///
 /// With --in or --at an entry waits beside its stream until it is due: see `weir stream scheduled`.
 /// With --atomic the whole input is appended in one step, or nothing is.

@@ -8,7 +8,7 @@ import weir
 
 
 async def main(name: str, plan: str) -> None:
-    client = weir.aio.Client(timeout=120) if name == "aio" else weir.AsyncClient(weir.Client(timeout=120))
+    client = weir.aio.Client(timeout=120)
     chain = f"{name}:chain"
 
     async def append(n: int, stream: str, size: int) -> None:
@@ -27,8 +27,7 @@ async def main(name: str, plan: str) -> None:
             elif then == "cancel":
                 asyncio.get_running_loop().call_soon(task.cancel)
     print("chain", *[it["n"] async for it in client.read(chain)])
-    if closing := client.close():
-        await closing
+    await client.close()
 
 
 asyncio.run(main(sys.argv[1], Path(sys.argv[2]).read_text()))

@@ -10,7 +10,7 @@ import weir
 
 group, gate = sys.argv[1:]
 client = weir.Client()
-async_client = weir.aio.Client() if group == "aio" else weir.AsyncClient(client)
+async_client = weir.aio.Client()
 
 
 def say(word: str, entry: weir.Entry) -> None:
@@ -38,7 +38,10 @@ async def handle_async(job: weir.Job) -> None:
     begin(job)
     while not os.path.exists(gate):
         await asyncio.sleep(0.02)
-    await async_client.append(f"done:{group}", result(job))
+    if group == "aio":
+        await async_client.append(f"done:{group}", result(job))
+    else:
+        await asyncio.to_thread(client.append, f"done:{group}", result(job))
 
 
 def follow() -> None:
@@ -63,7 +66,7 @@ if "MAX_DELIVER" in os.environ:
     os.write(1, b"declared\n")
 handler = handle if group == "threads" else handle_async
 drain_timeout = int(os.environ.get("DRAIN_TIMEOUT_MS", "25000")) / 1000
-groups = [async_client.group(stream, group) for stream in os.environ.get("STREAMS", "jobs").split()]
+groups = [(async_client if group == "aio" else client).group(stream, group) for stream in os.environ.get("STREAMS", "jobs").split()]
 workers = [it.worker(handler, concurrency=3, drain_timeout=drain_timeout) for it in groups]
 if group == "aio":
     asyncio.run(follow_and_work())

@@ -23,7 +23,7 @@ const LAYERS: &[&[&str]] = &[
     &["replication", "port-common"],
     &["shards", "resp-port", "grpc-port", "web-port"],
     &["server", "weir-client"],
-    &["weir", "sim", "client", "examples"],
+    &["weir", "sim", "examples"],
     &["tests"],
 ];
 
@@ -33,9 +33,6 @@ const FOLDERS: &[&str] = &["core", "storage", "cluster", "ports", "node"];
 /// The crates that `cargo package` makes. They use no other crate of the workspace, so nothing of
 /// the protocol between nodes reaches an application.
 const PUBLISHED: &[&str] = &["weir-proto", "weir-client"];
-
-/// Earlier names of crates, which only applications outside the workspace use.
-const DEPRECATED: &[&str] = &["client"];
 
 /// The crates that bring openraft or sled with them.
 const ENGINE: &[&str] = &["store", "archive", "replica", "replication"];
@@ -164,7 +161,7 @@ fn of_package(package: &serde_json::Value, root: &Path) -> Crate {
     let mut found = Crate::new(&text(&package["name"]), &[], &[]);
     for dependency in package["dependencies"].as_array().expect("a list of dependencies") {
         let name = text(&dependency["name"]);
-        if dependency["kind"] == "dev" && !DEPRECATED.contains(&name.as_str()) {
+        if dependency["kind"] == "dev" {
             continue;
         }
         if is_product && is_in_tests(&dependency["path"]) {
@@ -197,11 +194,8 @@ fn broken_by(it: &Crate) -> Vec<String> {
     let lower = |used: &String| layer_of(used).is_some_and(|of_used| of_used < layer);
     let never = NEVER.iter().find(|(who, _)| who == name).map_or(&[][..], |(_, never)| never);
     let is_published = |name: &str| PUBLISHED.contains(&name);
-    let is_forbidden = |used: &str| {
-        never.contains(&used)
-            || DEPRECATED.contains(&used)
-            || (is_published(name) && !is_published(used))
-    };
+    let is_forbidden =
+        |used: &str| never.contains(&used) || (is_published(name) && !is_published(used));
     let upward = it.uses.iter().filter(|used| !lower(used) || is_forbidden(used));
     let fenced = it.libraries.iter().filter(|library| {
         FENCED.iter().any(|(fence, inside)| fence == library && !inside.contains(&name.as_str()))

@@ -26,8 +26,6 @@ fn a_broken_arrow_is_found() {
     assert_eq!(arrows::broken(&[sideways]), ["streams must not use topology"]);
     let fenced = arrows::Crate::new("shards", &["store"], &["sled"]);
     assert_eq!(arrows::broken(&[fenced]), ["shards must not use the library sled"]);
-    let deprecated = arrows::Crate::new("tests", &["client"], &[]);
-    assert_eq!(arrows::broken(&[deprecated]), ["tests must not use client"]);
     let published = arrows::Crate::new("weir-client", &["weir-proto", "peer-proto"], &[]);
     assert_eq!(arrows::broken(&[published]), ["weir-client must not use peer-proto"]);
     let unknown = arrows::Crate::new("util", &[], &[]);

@@ -2,11 +2,10 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
 use std::process::{Command, Output};
 
 use tests::client::Client;
-use tests::cluster::{Cluster, Deployment, run, weir};
+use tests::cluster::{Cluster, Deployment, run};
 use tests::conformance::{Kind, Server};
 
 use crate::{one_node, three_nodes};
@@ -408,43 +407,6 @@ fn a_list_is_imported_in_its_order_and_an_interrupted_copy_is_continued() {
     import(&[]).assert_says(1, "--replace-collections");
     assert_eq!(import(&["--replace-collections"]).code, 0);
     assert_eq!(weir.ask("LRANGE log 0 -1"), redis.ask("LRANGE log 0 -1"));
-}
-
-#[test]
-#[ignore = "needs Redis"]
-fn the_script_keeps_its_options_its_output_and_its_exit_codes() {
-    let cluster = one_node();
-    let (source, mut redis) = redis();
-    ask(&mut redis, &["XADD scripted 1-1 f v", "SET scripted:1 new", "CONFIG SET requirepass a"]);
-    cluster.client(0).ask("SET scripted:1 old");
-    let password = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&password, "a\n").unwrap();
-    let script = |line: String| {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/import-redis");
-        let mut command = Command::new(path);
-        command.env("WEIR_TEST_BINARY", weir().unwrap()).env("WEIR_PASSWORD_FILE", "missing");
-        Ended::of(command.args(line.split_whitespace()).output().unwrap())
-    };
-    let from = source.address();
-    let to = cluster.nodes[0].resp();
-    let file = password.path().display();
-
-    let ended =
-        script(format!("{from} --to={to} --strings scripted:* --from-password-file {file}"));
-    let totals = "1 streams, 1 entries, 0 groups, 0 pending";
-    ended.assert_equal(&format!("{totals}\nequal: 1 strings that match scripted:*"));
-    let steps = "stream 1 of 1, scripted: 1 entries\nstream 1 of 1, scripted: 0 groups\n\
-                 comparing stream 1 of 1\n1 of 1 strings\n";
-    assert_eq!(ended.stderr, steps);
-    assert_eq!(cluster.client(0).text("GET scripted:1"), "'new'");
-
-    let wrong_side = script(format!("{from} --to {to} --to-password-file {file}"));
-    assert_eq!(wrong_side.code, 1, "{wrong_side:?}");
-    script(format!("{from} --unknown")).assert_says(2, "--unknown");
-    script(format!("--to {to}")).assert_says(2, "HOST:PORT");
-    assert_eq!(script("--help".to_owned()).code, 0);
-    // Another test could take the port of a source that has stopped.
-    script(format!("127.0.0.1:1 --to {to}")).assert_says(1, "no source at");
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 from . import aio
 from ._append_multi import StreamAppend
-from ._async_client import AsyncClient
 from ._client import Client
 from ._entry import Entry, TypedEntry
 from ._erasure import Erased
@@ -30,7 +29,6 @@ from ._stream_calls import StreamStatus
 from ._worker import Running, Worker, run, run_async, running
 
 __all__ = [
-    "AsyncClient",
     "Client",
     "Conflict",
     "Depth",

@@ -140,10 +140,7 @@ class Client:
     def last(self, stream: str) -> Entry | None:
         """The newest entry; None if the stream has none."""
         response = self._transport.read_shared(LastEntryRequest(stream=stream))
-        return self._last_alone(stream) if response is None else last_entry_in(response)
-
-    def _last_alone(self, stream: str) -> Entry | None:
-        return next(iter(self.read(stream, reverse=True, limit=1)), None)
+        return next(iter(self.read(stream, reverse=True, limit=1)), None) if response is None else last_entry_in(response)
 
     def follow(self, stream: str, **options: Unpack[FollowOptions]) -> Entries:
         """As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun.

@@ -28,6 +28,8 @@ pub enum SecurityFileError {
     TooLarge { path: PathBuf, bytes_max: usize },
     #[error("{path} is empty")]
     Empty { path: PathBuf },
+    #[error("{path} is not text in a known encoding: save it as UTF-8")]
+    NotText { path: PathBuf },
     #[error(transparent)]
     Tls(#[from] CredentialsError),
 }

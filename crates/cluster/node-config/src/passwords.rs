@@ -49,10 +49,13 @@ impl Password {
         *self.0.write() = new;
     }
 
-    /// The passwords in the content of a file; `None` if it has none.
-    pub fn of(file: &[u8]) -> Option<Self> {
-        let all = lines::passwords(file);
-        (!all.is_empty()).then(|| Self(Arc::new(RwLock::new(all))))
+    /// The passwords in `content`, which was read from the file `path`.
+    pub fn of(path: &Path, content: &[u8]) -> Result<Self, SecurityFileError> {
+        match lines::passwords(content) {
+            None => Err(SecurityFileError::NotText { path: path.into() }),
+            Some(all) if all.is_empty() => Err(SecurityFileError::Empty { path: path.into() }),
+            Some(all) => Ok(Self(Arc::new(RwLock::new(all)))),
+        }
     }
 
     /// Whether the passwords look like comments. That happens only if their file has no other lines.
@@ -92,7 +95,7 @@ impl PasswordFile {
         if bytes.len() > PASSWORDS_BYTES_MAX + "\r\n".len() {
             return Err(SecurityFileError::TooLarge { path, bytes_max: PASSWORDS_BYTES_MAX });
         }
-        Password::of(&bytes).ok_or(SecurityFileError::Empty { path })
+        Password::of(&path, &bytes)
     }
 }
 
@@ -104,7 +107,7 @@ mod tests {
 
     #[track_caller]
     fn accepts(file: &[u8], right: &[&[u8]], wrong: &[&[u8]]) {
-        let passwords = Password::of(file).unwrap();
+        let passwords = Password::of(Path::new("file"), file).unwrap();
         for given in right {
             assert!(passwords.matches(given), "{}", given.escape_ascii());
         }
@@ -117,36 +120,23 @@ mod tests {
     fn each_line_is_a_password_and_the_first_is_handed_on() {
         accepts(b"new\nold\n", &[b"new", b"old"], &[b"ne", b"new\n", b"other"]);
         accepts(b"new\r\n\r\n  \r\nold", &[b"new", b"old"], &[b"  ", b"\r", b"old\r"]);
-        assert_eq!(Password::of(b"new\nold\n").unwrap().bytes(), b"new");
+        assert_eq!(Password::of(Path::new("file"), b"new\nold\n").unwrap().bytes(), b"new");
     }
 
-    /// Files of the first release had one password.
     #[test]
-    fn a_file_of_the_first_release_keeps_its_meaning() {
-        for (file, meant) in [
-            (b"secret".as_slice(), b"secret".as_slice()),
-            (b"secret\n", b"secret"),
-            (b"secret\r\n", b"secret"),
-            (b"secret\r", b"secret"),
-            (b" two words \n", b" two words "),
-            (b"   \n", b"   "),
-            (b"secret\n\n", b"secret\n"),
-            (b"two\nlines\n", b"two\nlines"),
-            (b"\xef\xbb\xbfsecret\r\n", b"\xef\xbb\xbfsecret"),
-            (b"\xff\x00\n", b"\xff\x00"),
-        ] {
-            accepts(file, &[meant], &[b"other"]);
-        }
-        for empty in [b"".as_slice(), b"\n", b"\r\n"] {
-            assert!(Password::of(empty).is_none());
-        }
+    fn a_password_keeps_its_spaces_and_a_whole_file_is_none() {
+        accepts(b" two words \r", &[b" two words "], &[b"two words"]);
+        accepts(b"two\nlines\n", &[b"two"], &[b"two\nlines"]);
     }
 
     #[test]
     fn a_byte_order_mark_and_empty_lines_are_no_part_of_a_password() {
         accepts(b"\xef\xbb\xbfsecret\r\n", &[b"secret"], &[]);
         accepts(b"secret\n\n", &[b"secret"], &[]);
-        assert_eq!(Password::of(b"\xef\xbb\xbfsecret\r\n").unwrap().bytes(), b"secret");
+        assert_eq!(
+            Password::of(Path::new("file"), b"\xef\xbb\xbfsecret\r\n").unwrap().bytes(),
+            b"secret"
+        );
     }
 
     #[test]
@@ -175,7 +165,7 @@ mod tests {
         let old = Password::new("old");
         let clone = all.clone();
         assert_eq!(all, old);
-        all.replace(&Password::of(b"new\nold\n").unwrap());
+        all.replace(&Password::of(Path::new("file"), b"new\nold\n").unwrap());
         assert!(clone.matches(b"new") && clone.matches(b"old"));
         all.replace(&Password::new("new"));
         assert!(!clone.matches(b"old"));

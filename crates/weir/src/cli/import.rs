@@ -56,10 +56,6 @@ pub(crate) struct Import {
     /// Print a line for each step instead of a progress bar.
     #[arg(long, short)]
     pub(crate) verbose: bool,
-    /// Behave as `scripts/import-redis` always has: --verbose and --replace-strings, any server as
-    /// the target, and exit code 1 for every failure.
-    #[arg(long, hide = true)]
-    pub(crate) as_script: bool,
     #[command(flatten, next_help_heading = "Login at the Redis")]
     pub(crate) source: SourceLogin,
     #[command(flatten, next_help_heading = "Login at the cluster")]

@@ -29,17 +29,13 @@ pub(crate) fn run(args: &Import) -> Result<(), CommandError> {
         return block_on(check(&source));
     }
     let target = endpoint(Side::Target, &args.to, &args.login)?;
-    let result = block_on(async {
+    block_on(async {
         let Err(error) = copy(args, &source, &target).await else { return Ok(()) };
         match obstacle(&error, &target).await {
             Some(text) => Err(CommandError::request(text)),
             None => Err(explain(&error)),
         }
-    });
-    match result {
-        Err(error) if args.as_script => Err(CommandError::request(error.to_string())),
-        result => result,
-    }
+    })
 }
 
 async fn check(source: &Endpoint) -> Result<(), CommandError> {
@@ -67,9 +63,9 @@ async fn copy(args: &Import, source: &Endpoint, target: &Endpoint) -> Result<(),
     }
     let source = &mut Server::open(Side::Source, source).await?;
     let target = &mut Server::open(Side::Target, target).await?;
-    import::check_servers(source, target, !args.as_script).await?;
+    import::check_servers(source, target).await?;
 
-    let mut display = Display::new(args.verbose || args.as_script);
+    let mut display = Display::new(args.verbose);
     let mut show = |step: Step<'_>| display.show(step);
     let summary = import::copy_streams(source, target, args.prune, &mut show).await?;
     display.finish();
@@ -128,7 +124,7 @@ fn choices(args: &Import) -> impl Iterator<Item = Choice<'_>> {
     let strings = args.strings.iter().map(|pattern| Choice {
         kind: ValueKind::Strings,
         pattern,
-        replaces: args.replace_strings || args.as_script,
+        replaces: args.replace_strings,
         prunes: args.prune_strings,
     });
     strings.chain(args.collections.iter().map(|pattern| Choice {

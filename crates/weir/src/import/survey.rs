@@ -34,12 +34,11 @@ impl Info {
     }
 }
 
-/// Refuses a target that is the source itself. With `needs_weir` it refuses any target but Weir,
-/// so that swapped addresses never write to the Redis.
+/// Refuses a target that is the source itself, and any target but Weir, so that
+/// swapped addresses never write to the Redis.
 pub(crate) async fn check_servers(
     source: &mut Server,
     target: &mut Server,
-    needs_weir: bool,
 ) -> Result<(), ImportError> {
     // The requests below may be refused, which must not hide a missing password.
     check_login(source).await?;
@@ -55,9 +54,6 @@ pub(crate) async fn check_servers(
     if of_source.get("cluster_enabled") == Some("1") && of_source.get("role") == Some("slave") {
         // Otherwise a cluster's replica sends its clients to its primary.
         source.call(&[b"READONLY"]).await?;
-    }
-    if !needs_weir {
-        return Ok(());
     }
     // Every user may send `HELLO`.
     let greeting = target.try_call(&[b"HELLO", b"2"]).await?.unwrap_or(Value::Null);

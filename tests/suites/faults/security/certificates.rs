@@ -108,5 +108,5 @@ fn a_node_and_the_command_line_read_a_password_file_alike() {
     std::fs::write(deployment.path("password"), "").unwrap();
     deployment.assert_refused("stream ls", "password is empty");
     std::fs::write(deployment.path("password"), b"gr\xfcn\n").unwrap();
-    deployment.assert_refused("stream ls", "save the file as UTF-8");
+    deployment.assert_refused("stream ls", "save it as UTF-8");
 }

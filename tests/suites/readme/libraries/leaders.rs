@@ -135,11 +135,11 @@ fn no_append_goes_to_another_cluster_that_has_taken_over_the_address_of_the_lead
 const READS_COUNT: usize = 20_000;
 const STREAMS_COUNT: usize = 100;
 
-/// Each reads the last entries of the streams `s0` to `s99` in turn, and checks them. `CLIENT` stands for a client.
+/// Each reads the last entries of the streams `s0` to `s99` in turn, and checks them.
 const PYTHON_READS: &str = "
 import asyncio, weir
 async def main():
-    client = CLIENT
+    client = weir.aio.Client(timeout=120)
     entries = await asyncio.gather(*(client.last(f's{n % 100}') for n in range(20_000)))
     assert [it['n'] for it in entries] == [str(n % 100) for n in range(20_000)]
 asyncio.run(main())";
@@ -163,12 +163,7 @@ fn twenty_thousand_concurrent_reads_of_last_entries_take_at_most_200_calls() {
         total(cluster, "weir_requests_total{port=\"grpc\"}") - before
     };
     for (mut command, option, program) in [
-        (installed::python(), "-c", PYTHON_READS.replace("CLIENT", "weir.aio.Client(timeout=120)")),
-        (
-            installed::python(),
-            "-c",
-            PYTHON_READS.replace("CLIENT", "weir.AsyncClient(weir.Client(timeout=120))"),
-        ),
+        (installed::python(), "-c", PYTHON_READS.to_owned()),
         (installed::node(), "-e", NODE_READS.to_owned()),
     ] {
         command.args([option, &program]).env("WEIR_NODE", nodes_from(cluster, 0));

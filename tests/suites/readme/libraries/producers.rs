@@ -20,7 +20,7 @@ use super::{assert_success, source};
 use crate::installed::{self, has_libraries};
 use crate::value;
 
-const LIBRARIES: [&str; 4] = ["python", "aio", "node", "rust"];
+const LIBRARIES: [&str; 3] = ["aio", "node", "rust"];
 const STREAMS_COUNT: u64 = 4;
 
 /// One append of the plan that all producers follow.

@@ -3,7 +3,7 @@
 
 use std::io::{self, Read};
 
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_16BE, UTF_16LE};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 /// The byte-order mark in UTF-8.
 pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -11,7 +11,7 @@ pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// The most bytes read ahead of the decoder.
 const RAW_BYTES: usize = 16 << 10;
 
-/// A reader that converts `input` to UTF-8, or passes it on unchanged if no encoding is given or detected.
+/// A reader that converts `input` to UTF-8, or passes it on unchanged if no encoding is given.
 pub(super) struct Decoded<R> {
     input: R,
     /// The decoder and its encoding's name for error messages; `None` if the bytes pass unchanged.
@@ -19,6 +19,8 @@ pub(super) struct Decoded<R> {
     /// Bytes read from `input`. Those from `next` on are not decoded yet.
     raw: Vec<u8>,
     next: usize,
+    /// Whether a zero character is refused. It is a sign of an encoding that nobody has named.
+    is_text: bool,
     is_ended: bool,
     /// The decoder has returned everything and must not be called again.
     is_finished: bool,
@@ -28,30 +30,23 @@ pub(super) struct Decoded<R> {
 
 impl<R: Read> Decoded<R> {
     /// Reads as few bytes as it needs to detect a byte-order mark, because a running program may
-    /// write the next ones much later. `is_text` means that the input has no zero characters. Then
-    /// UTF-16 is detected without a mark, too.
+    /// write the next ones much later. `is_text` means that the input is text even if it names no encoding.
     pub(super) fn new(
         mut input: R,
         encoding: Option<&'static Encoding>,
         is_text: bool,
     ) -> io::Result<Self> {
         let mut raw = Vec::new();
-        while wants_more(&raw, is_text) {
+        while matches!(raw[..], [] | [0xef | 0xfe | 0xff] | [0xef, 0xbb]) {
             let read = input.by_ref().take(1).read_to_end(&mut raw)?;
             if read == 0 {
                 break;
             }
         }
-        let (next, found) = match raw.as_slice() {
-            [0xff, 0xfe, 0, 0] => {
-                return Err(io::Error::other("the input is UTF-32: save it as UTF-8"));
-            }
-            [0xef, 0xbb, 0xbf] => (3, None),
-            [0xff, 0xfe, ..] => (2, Some(UTF_16LE)),
-            [0xfe, 0xff] => (2, Some(UTF_16BE)),
-            [1..=255, 0] if is_text => (0, Some(UTF_16LE)),
-            [0, 1..=255] if is_text => (0, Some(UTF_16BE)),
-            _ => (0, encoding),
+        let (found, next) = match Encoding::for_bom(&raw) {
+            // The readers of formats say in which line UTF-8 is malformed.
+            Some((marked, mark_bytes)) => (Some(marked).filter(|it| *it != UTF_8), mark_bytes),
+            None => (encoding, 0),
         };
         let decoder =
             found.map(|encoding| (encoding.new_decoder_without_bom_handling(), encoding.name()));
@@ -60,25 +55,14 @@ impl<R: Read> Decoded<R> {
             decoder,
             raw,
             next,
+            is_text: is_text || found.is_some(),
             is_ended: false,
             is_finished: false,
             is_broken: false,
         })
     }
-}
 
-/// Whether `first` may be an incomplete byte-order mark.
-fn wants_more(first: &[u8], is_text: bool) -> bool {
-    match first {
-        [] | [0xef | 0xfe | 0xff] | [0xef, 0xbb] | [0xff, 0xfe] | [0xff, 0xfe, 0] => true,
-        [_] => is_text,
-        _ => false,
-    }
-}
-
-impl<R: Read> Read for Decoded<R> {
-    /// `buffer` must have room for one character.
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+    fn decode(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let Some((decoder, name)) = &mut self.decoder else {
                 if self.next == self.raw.len() {
@@ -111,6 +95,19 @@ impl<R: Read> Read for Decoded<R> {
                 self.is_ended = read == 0;
             }
         }
+    }
+}
+
+impl<R: Read> Read for Decoded<R> {
+    /// `buffer` must have room for one character.
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.decode(buffer)?;
+        if self.is_text && buffer[..count].contains(&0) {
+            return Err(io::Error::other(
+                "the input has a zero character: save it as UTF-8, or name its encoding with --encoding",
+            ));
+        }
+        Ok(count)
     }
 }
 
@@ -164,11 +161,11 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_without_a_mark_is_detected_in_text_only() {
+    fn text_with_a_zero_character_is_refused() {
         let order: [fn(u16) -> [u8; 2]; 2] = [u16::to_le_bytes, u16::to_be_bytes];
         for to_bytes in order {
             let bytes = utf_16("{\"a\":1}", to_bytes);
-            assert_eq!(decoded(&bytes, None, true).unwrap(), "{\"a\":1}");
+            assert!(decoded(&bytes, None, true).unwrap_err().to_string().contains("--encoding"));
             assert_eq!(decoded(&bytes, None, false).unwrap().as_bytes(), bytes);
         }
     }
@@ -184,6 +181,6 @@ mod tests {
             (text.as_slice(), error.to_string().as_str()),
             (&b"ab"[..], "the input is not UTF-16LE")
         );
-        assert!(Decoded::new(&b"\xff\xfe\0\0a\0\0\0"[..], None, false).is_err());
+        assert!(self::decoded(b"\xff\xfe\0\0a\0\0\0", None, false).is_err());
     }
 }
