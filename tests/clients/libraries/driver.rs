@@ -156,9 +156,11 @@ impl Play {
     }
 
     async fn erase(&self, options: &Options) -> Result<String, Error> {
-        let having = options.0.get("having").map(|it| it.replace(':', "=")).unwrap_or_default();
-        let erasure =
-            Erasure::of(&self.stream).having(having).dry_run(options.0.contains_key("dry"));
+        let having = options.0.get("having").map(|it| it.replace(':', "="));
+        let erasure = having
+            .into_iter()
+            .fold(Erasure::of(&self.stream), Erasure::having)
+            .dry_run(options.0.contains_key("dry"));
         let Erased { entries, dead_letters, scheduled, results, unmatched_results, .. } =
             self.client.erase(erasure).await?;
         Ok(format!("erased {entries} {dead_letters} {scheduled} {results} {unmatched_results}"))
