@@ -194,7 +194,12 @@ impl Play {
                 println!("{name} failed unknown");
             }
             Err(Error::Unavailable(_)) => println!("{name} failed unavailable"),
-            Err(Error::NotFound(it) | Error::Refused(it) | Error::WaitTimeout(it)) => {
+            Err(
+                Error::Invalid(it)
+                | Error::NotFound(it)
+                | Error::Refused(it)
+                | Error::WaitTimeout(it),
+            ) => {
                 println!("{name} failed {}", it.reason);
             }
             Err(error) => println!("{name} failed {error:?}"),

@@ -29,7 +29,7 @@ fn target() -> PathBuf {
 
 /// Writes an application with these dependencies. The workspace's lock file gives it the oldest
 /// versions that `weir-client` admits.
-fn application(dir: &Path, package: &str, options: &str, others: &str) {
+fn application(dir: &Path, options: &str, others: &str) {
     let manifest = format!(
         r#"
         [package]
@@ -44,7 +44,7 @@ fn application(dir: &Path, package: &str, options: &str, others: &str) {
         [profile.dev]
         debug = false
         [dependencies]
-        weir_client = {{ package = "{package}", path = "{top}/crates/{package}" {options} }}
+        weir-client = {{ path = "{top}/crates/weir-client" {options} }}
         tokio = {{ version = "1", features = ["macros", "rt"] }}
         {others}
         "#,
@@ -59,14 +59,12 @@ fn application(dir: &Path, package: &str, options: &str, others: &str) {
 #[test]
 fn the_rust_client_chooses_no_provider_for_the_rustls_of_its_application() {
     let dir = tempfile::tempdir().unwrap();
-    for package in ["weir-client", "client"] {
-        application(dir.path(), package, "", "");
-        let arguments = "tree --offline --target x86_64-unknown-linux-gnu --prefix none -f {p}:{f}";
-        let tree = cargo(dir.path(), arguments);
-        let rustls = tree.lines().find(|line| line.starts_with("rustls v")).unwrap();
-        assert!(!rustls.contains("ring") && !rustls.contains("aws"), "{package}: {rustls}");
-        assert!(tree.contains("rustls-graviola v"), "{package} has no provider of its own");
-    }
+    application(dir.path(), "", "");
+    let arguments = "tree --offline --target x86_64-unknown-linux-gnu --prefix none -f {p}:{f}";
+    let tree = cargo(dir.path(), arguments);
+    let rustls = tree.lines().find(|line| line.starts_with("rustls v")).unwrap();
+    assert!(!rustls.contains("ring") && !rustls.contains("aws"), "{rustls}");
+    assert!(tree.contains("rustls-graviola v"), "it has no provider of its own");
 }
 
 /// No other version is ever compiled, so no older one is known to work.
@@ -108,13 +106,12 @@ mod long {
         node.stop().unwrap();
         node.start().unwrap();
         let dir = tempfile::tempdir().unwrap();
-        for (package, options, others) in [
-            ("client", "", ""),
-            ("weir-client", "", ""),
-            ("weir-client", "", OWN_TLS),
-            ("weir-client", r#", default-features = false, features = ["ring"]"#, OWN_TLS),
+        for (options, others) in [
+            ("", ""),
+            ("", OWN_TLS),
+            (r#", default-features = false, features = ["ring"]"#, OWN_TLS),
         ] {
-            application(dir.path(), package, options, others);
+            application(dir.path(), options, others);
             cargo(dir.path(), if others.is_empty() { "build" } else { "build --features own-tls" });
             let mut program = Command::new(target().join("debug/dependent"));
             program
@@ -123,7 +120,7 @@ mod long {
                 .arg(deployment.path(""));
             let output = program.output().unwrap();
             let said = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success(), "{package}{options} with {others:?}: {said}");
+            assert!(output.status.success(), "{options:?} with {others:?}: {said}");
         }
     }
 }
