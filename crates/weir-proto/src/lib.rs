@@ -26,17 +26,17 @@ pub mod v1 {
     pub const CLUSTER: &str = "weir-cluster";
 
     /// The metadata key with which a request names the only cluster that may serve it. Unlike [`CLUSTER`], it passes no
-    /// fence. Nodes of 0.7.0 or earlier ignore it.
+    /// fence.
     pub const EXPECTED_CLUSTER: &str = "weir-expected-cluster";
 
     /// The metadata key with which a response names the clusters that its own has fenced. A client
     /// sends the last such value back with each request, and the nodes of those clusters refuse it.
     pub const FENCES: &str = "weir-fences";
 
-    /// The metadata key with which a response names its cluster's format. Nodes of 0.6.0 or earlier leave it out.
+    /// The metadata key with which a response names its cluster's format.
     pub const FORMAT: &str = "weir-format";
 
-    /// The metadata key with which a response names its node's id. Nodes of 0.7.0 or earlier leave it out.
+    /// The metadata key with which a response names its node's id.
     pub const NODE: &str = "weir-node";
 
     /// The metadata key with which a unary response names the [`Leader`] of its stream's shard, as

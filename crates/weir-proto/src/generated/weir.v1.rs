@@ -72,17 +72,17 @@ pub struct StatusResponse {
     /// The node's software version, `major.minor.patch`.
     #[prost(string, tag = "7")]
     pub version: ::prost::alloc::string::String,
-    /// The format that the cluster uses. 0 from nodes that know only format 1.
+    /// The format that the cluster uses.
     #[prost(uint32, tag = "8")]
     pub format: u32,
-    /// The newest format that this node's version knows. 0 from nodes that know only format 1.
+    /// The newest format that this node's version knows.
     #[prost(uint32, tag = "9")]
     pub format_known: u32,
     /// The nodes that this node must reach before shards can have leaders, as text: `nodes 2, 3`.
     /// Unset if it reaches enough.
     #[prost(string, optional, tag = "10")]
     pub waits_for: ::core::option::Option<::prost::alloc::string::String>,
-    /// Where every shard is; `shards` has only this node's replicas. Empty with format 1, in which
+    /// Where every shard is; `shards` has only this node's replicas. If it is empty,
     /// every node has every shard.
     #[prost(message, repeated, tag = "11")]
     pub placements: ::prost::alloc::vec::Vec<Placement>,
@@ -775,7 +775,7 @@ pub struct BackupRequest {
     /// The keys to return; empty for all.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// More keys, as text. Servers before version 0.2.0 ignore this field.
+    /// More keys, as text.
     #[prost(string, repeated, tag = "4")]
     pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The number of shards that the cluster had when the whole backup began, without the meta group.
@@ -1330,7 +1330,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("weir.v1.Cluster", "SetReplicas"));
             self.inner.unary(req, path, codec).await
         }
-        /// As AddNode, for a node that gets every shard and no vote. Needs format 13.
+        /// As AddNode, for a node that gets every shard and no vote.
         pub async fn add_standby(
             &mut self,
             request: impl tonic::IntoRequest<super::AddStandbyRequest>,
@@ -1353,7 +1353,7 @@ pub mod cluster_client {
             self.inner.unary(req, path, codec).await
         }
         /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
-        /// recorded, and may be repeated safely. Needs format 13.
+        /// recorded, and may be repeated safely.
         pub async fn switch_voters(
             &mut self,
             request: impl tonic::IntoRequest<super::SwitchVotersRequest>,
@@ -1375,7 +1375,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("weir.v1.Cluster", "SwitchVoters"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sets the zone whose nodes lead while they can. Needs format 13.
+        /// Sets the zone whose nodes lead while they can.
         pub async fn set_leader_zone(
             &mut self,
             request: impl tonic::IntoRequest<super::SetLeaderZoneRequest>,
@@ -1569,7 +1569,8 @@ pub mod cluster_client {
         }
         /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
         /// node can return to an earlier version. Refused while a member runs an earlier version or does
-        /// not answer. May be repeated safely.
+        /// not answer. If the upgrade to the previous release was never finished, it finishes that one.
+        /// May be repeated safely.
         pub async fn finish_upgrade(
             &mut self,
             request: impl tonic::IntoRequest<super::FinishUpgradeRequest>,
@@ -1907,18 +1908,18 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::SetReplicasRequest>,
         ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// As AddNode, for a node that gets every shard and no vote. Needs format 13.
+        /// As AddNode, for a node that gets every shard and no vote.
         async fn add_standby(
             &self,
             request: tonic::Request<super::AddStandbyRequest>,
         ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
         /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
-        /// recorded, and may be repeated safely. Needs format 13.
+        /// recorded, and may be repeated safely.
         async fn switch_voters(
             &self,
             request: tonic::Request<super::SwitchVotersRequest>,
         ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// Sets the zone whose nodes lead while they can. Needs format 13.
+        /// Sets the zone whose nodes lead while they can.
         async fn set_leader_zone(
             &self,
             request: tonic::Request<super::SetLeaderZoneRequest>,
@@ -1985,7 +1986,8 @@ pub mod cluster_server {
         >;
         /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
         /// node can return to an earlier version. Refused while a member runs an earlier version or does
-        /// not answer. May be repeated safely.
+        /// not answer. If the upgrade to the previous release was never finished, it finishes that one.
+        /// May be repeated safely.
         async fn finish_upgrade(
             &self,
             request: tonic::Request<super::FinishUpgradeRequest>,
@@ -3531,7 +3533,7 @@ pub struct Policy {
     /// stream. 0 is no limit.
     #[prost(uint32, tag = "3")]
     pub deliveries_max: u32,
-    /// Required with `deliveries_max`. Without that it takes only rejected entries, and needs format 14.
+    /// Required with `deliveries_max`. Without that it takes only rejected entries.
     /// It must share the stream's slot, as `{orders}:dead` does with `orders`.
     #[prost(string, tag = "4")]
     pub dead_letter_stream: ::prost::alloc::string::String,
@@ -3543,15 +3545,15 @@ pub struct Policy {
     #[prost(bool, tag = "6")]
     pub protect: bool,
     /// If unset, an update keeps the group's controls; an empty message removes them. A response has
-    /// them only if one is set. Servers before version 0.2.0 ignore this field.
+    /// them only if one is set.
     #[prost(message, optional, tag = "7")]
     pub controls: ::core::option::Option<Controls>,
     /// If unset, an update keeps the group's quotas; an empty message removes them. A response has them
-    /// only if one is set. Servers before version 0.4.0 ignore this field.
+    /// only if one is set.
     #[prost(message, optional, tag = "8")]
     pub quotas: ::core::option::Option<Quotas>,
     /// If unset, an update keeps these options; an empty message removes them. A response has them only
-    /// if one is set. Servers before version 0.8.0 ignore this field.
+    /// if one is set.
     #[prost(message, optional, tag = "9")]
     pub job_options: ::core::option::Option<JobOptions>,
     /// Retention and idle time may remove jobs that the group has yet to finish. Needs format 18. If unset,
@@ -3559,7 +3561,7 @@ pub struct Policy {
     #[prost(bool, optional, tag = "10")]
     pub no_protect: ::core::option::Option<bool>,
 }
-/// The options of a policy that give jobs priorities and outcomes. They need format 17.
+/// The options of a policy that give jobs priorities and outcomes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobOptions {
     /// The name of a field whose value is the entry's level, from 1 to 5. Higher levels are delivered
@@ -3607,7 +3609,7 @@ pub struct Controls {
     /// `order_by` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "2")]
     pub order_by_bytes: ::prost::bytes::Bytes,
-    /// With this many pending entries, no new one is delivered. From format 14 on, consumers never hold
+    /// With this many pending entries, no new one is delivered. Consumers never hold
     /// more than this many, also after a redrive. 0 is no limit.
     #[prost(uint64, tag = "3")]
     pub pending_max: u64,
@@ -3642,11 +3644,10 @@ pub struct Holds {
     /// Whether `backlog_max` refuses appends.
     #[prost(bool, tag = "8")]
     pub backlog_full: bool,
-    /// With `fair_by`, the keys with the most blocked entries, the largest first. Only from `GetHolds`, and
-    /// from format 14 on.
+    /// With `fair_by`, the keys with the most blocked entries, the largest first. Only from `GetHolds`.
     #[prost(message, repeated, tag = "9")]
     pub largest_keys: ::prost::alloc::vec::Vec<KeyBacklog>,
-    /// Whether `pending_max` allows no further entry. Only with `pending_max`, and from format 14 on.
+    /// Whether `pending_max` allows no further entry. Only with `pending_max`.
     #[prost(bool, optional, tag = "10")]
     pub pending_full: ::core::option::Option<bool>,
     /// Whether the group has no consumer, or has entries that none has asked for in 5 s. Only from `GetHolds`.
@@ -3761,7 +3762,7 @@ pub struct Group {
     #[prost(message, optional, tag = "13")]
     pub holds: ::core::option::Option<Holds>,
     /// The entries of the dead-letter stream that this group has given up. A node counts a long stream over
-    /// several calls, and leaves this unset until it has finished. Servers before version 0.8.0 never set it.
+    /// several calls, and leaves this unset until it has finished.
     #[prost(uint64, optional, tag = "14")]
     pub own_dead_letters_count: ::core::option::Option<u64>,
 }
@@ -3863,7 +3864,7 @@ pub mod update_group_request {
         /// The group then behaves as in Redis: it delivers nothing again by itself, and has no controls.
         #[prost(bool, tag = "6")]
         RemovePolicy(bool),
-        /// Changes some options and keeps all others. Needs format 14.
+        /// Changes some options and keeps all others.
         #[prost(message, tag = "7")]
         Patch(super::PolicyPatch),
     }
@@ -4076,7 +4077,7 @@ pub struct FetchRequest {
     /// 1 MiB if that is more.
     ///
     /// A larger entry fails the call with `ENTRY_ABOVE_MESSAGE_LIMIT`, but counts as delivered: settle it
-    /// with the `token` in the error's metadata. Servers before version 0.2.0 ignore this field.
+    /// with the `token` in the error's metadata.
     #[prost(uint64, tag = "9")]
     pub message_bytes_max: u64,
 }
@@ -4089,7 +4090,7 @@ pub struct FetchResponse {
     /// The time to settle or extend these deliveries; 0 is no limit.
     #[prost(uint64, tag = "2")]
     pub ack_wait_ms: u64,
-    /// Beside deliveries of a group with a policy. Older servers, up to version 0.4.0, don't set it.
+    /// Beside deliveries of a group with a policy.
     #[prost(message, optional, tag = "3")]
     pub retry_rules: ::core::option::Option<RetryRules>,
 }
@@ -4121,12 +4122,11 @@ pub struct Settlement {
     /// What happens to its entry.
     #[prost(enumeration = "Action", tag = "2")]
     pub action: i32,
-    /// Only with RETRY, and from format 13 on with RELEASE. At most 30 days.
+    /// Only with RETRY and RELEASE. At most 30 days.
     #[prost(uint64, optional, tag = "3")]
     pub delay_ms: ::core::option::Option<u64>,
     /// Why the entry is given back or rejected; it is cut to 1024 bytes. The last one is listed with the
-    /// pending entry, and goes into the `weir-reason` of its dead letter. Before format 13, only DEAD_LETTER
-    /// uses it.
+    /// pending entry, and goes into the `weir-reason` of its dead letter.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
     /// Only with ACK: what the job has produced. A group with `keep_outcomes_ms` keeps it, unless it is larger
@@ -4221,8 +4221,7 @@ pub struct ConsumeResponse {
     /// One for each settlement, in the order in which they were sent on this call.
     #[prost(enumeration = "SettleResult", repeated, tag = "3")]
     pub results: ::prost::alloc::vec::Vec<i32>,
-    /// Set in the first response by servers that know `stop`. With others, end the requests instead,
-    /// read to the end of the call, and use `Settle` for the deliveries that are left.
+    /// Always set in the first response: the server knows `stop`. A client need not check it.
     #[prost(bool, tag = "4")]
     pub can_stop: bool,
     /// The answer to `stop`: no later response of this call has a delivery.
@@ -5011,7 +5010,7 @@ pub mod groups_client {
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
         /// at another node, where all tokens stay valid. The last delivery of an entry that has ever timed
         /// out is the only open one of its call. A call that has let a delivery time out gets one at a time
-        /// until it settles one. Before format 14, a call only has at most one last delivery open.
+        /// until it settles one.
         ///
         /// To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
         /// that you have begun, RELEASE the others, and end your requests.
@@ -5125,7 +5124,7 @@ pub mod groups_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "Redrive"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the states of jobs. A job is one entry as one group sees it. Needs format 17.
+        /// Returns the states of jobs. A job is one entry as one group sees it.
         pub async fn get_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::GetJobsRequest>,
@@ -5148,8 +5147,7 @@ pub mod groups_client {
             self.inner.unary(req, path, codec).await
         }
         /// Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
-        /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error. Needs
-        /// format 17.
+        /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error.
         pub async fn wait_for_job(
             &mut self,
             request: impl tonic::IntoRequest<super::WaitForJobRequest>,
@@ -5171,7 +5169,7 @@ pub mod groups_client {
             self.inner.unary(req, path, codec).await
         }
         /// Ends a job unless it has ended, and returns the state in which it was. If that is RUNNING, the
-        /// work may still happen. Other groups still get the entry. Needs format 17.
+        /// work may still happen. Other groups still get the entry.
         pub async fn cancel_job(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelJobRequest>,
@@ -5308,7 +5306,7 @@ pub mod groups_server {
         /// settlements and ends the call. If the node stops or loses the majority, the call fails: continue
         /// at another node, where all tokens stay valid. The last delivery of an entry that has ever timed
         /// out is the only open one of its call. A call that has let a delivery time out gets one at a time
-        /// until it settles one. Before format 14, a call only has at most one last delivery open.
+        /// until it settles one.
         ///
         /// To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
         /// that you have begun, RELEASE the others, and end your requests.
@@ -5340,20 +5338,19 @@ pub mod groups_server {
             &self,
             request: tonic::Request<super::RedriveRequest>,
         ) -> std::result::Result<tonic::Response<super::RedriveResponse>, tonic::Status>;
-        /// Returns the states of jobs. A job is one entry as one group sees it. Needs format 17.
+        /// Returns the states of jobs. A job is one entry as one group sees it.
         async fn get_jobs(
             &self,
             request: tonic::Request<super::GetJobsRequest>,
         ) -> std::result::Result<tonic::Response<super::GetJobsResponse>, tonic::Status>;
         /// Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
-        /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error. Needs
-        /// format 17.
+        /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error.
         async fn wait_for_job(
             &self,
             request: tonic::Request<super::WaitForJobRequest>,
         ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status>;
         /// Ends a job unless it has ended, and returns the state in which it was. If that is RUNNING, the
-        /// work may still happen. Other groups still get the entry. Needs format 17.
+        /// work may still happen. Other groups still get the entry.
         async fn cancel_job(
             &self,
             request: tonic::Request<super::CancelJobRequest>,
@@ -6321,14 +6318,13 @@ pub struct AppendRequest {
     /// The key of the stream as bytes, which JSON writes in base64. A missing stream is created.
     #[prost(bytes = "bytes", tag = "1")]
     pub stream: ::prost::bytes::Bytes,
-    /// Instead of `stream`: the key as text. Servers before version 0.2.0 refuse it with `NO_STREAM`.
+    /// Instead of `stream`: the key as text.
     #[prost(string, tag = "10")]
     pub stream_text: ::prost::alloc::string::String,
     /// At least one.
     #[prost(message, repeated, tag = "2")]
     pub fields: ::prost::alloc::vec::Vec<Field>,
-    /// Instead of `fields`: names and values as text. Servers before version 0.2.0 refuse them with
-    /// `NO_FIELDS`.
+    /// Instead of `fields`: names and values as text.
     #[prost(message, repeated, tag = "11")]
     pub fields_text: ::prost::alloc::vec::Vec<TextField>,
     /// If the stream does not exist, fail with NOT_FOUND, reason `STREAM_NOT_FOUND`, instead of
@@ -6341,8 +6337,6 @@ pub struct AppendRequest {
     /// Append only if this is the stream's last id, which is 0-0 for a missing stream. Otherwise the
     /// append fails with FAILED_PRECONDITION, reason `LAST_ID_DIFFERS`, and the metadata has the
     /// `last_id`.
-    ///
-    /// Servers with format 1 ignore this field: check the `format` of `Cluster.Status` first.
     #[prost(message, optional, tag = "7")]
     pub last_id: ::core::option::Option<EntryId>,
     /// Who appends the entry, and the producer's id for this request. Both or none, and only if the
@@ -6352,8 +6346,6 @@ pub struct AppendRequest {
     /// From format 18 on, an append whose fields differ from those of the first one fails with
     /// FAILED_PRECONDITION, reason `REQUEST_ID_REUSED`, and the metadata has the `first_id`. Traces and
     /// the order of fields don't count. With `answered` or `first_wins`, no fields are compared.
-    ///
-    /// Servers with format 1 ignore these fields.
     #[prost(string, tag = "8")]
     pub producer: ::prost::alloc::string::String,
     /// Names this request among those of its producer, so that a repeat appends nothing.
@@ -6363,13 +6355,11 @@ pub struct AppendRequest {
     /// requests for this stream up to this number. The stream forgets those ids, and keeps the later ones
     /// for ten minutes, apart from all other ids. An append that it does not remember, and whose number is
     /// below that of an appended one, fails with FAILED_PRECONDITION, reason `OVERTAKEN`.
-    ///
-    /// Before format 15, the field is ignored.
     #[prost(uint64, optional, tag = "12")]
     pub answered: ::core::option::Option<u64>,
     /// With `answered`: the number of the producer's last earlier request for this stream, if that is still
     /// unanswered. Unless it is stored, this append fails with RESOURCE_EXHAUSTED, reason `OVERLOADED`. So
-    /// appends in concurrent calls keep their order. Set it only if the cluster has format 16.
+    /// appends in concurrent calls keep their order.
     #[prost(uint64, optional, tag = "13")]
     pub follows: ::core::option::Option<u64>,
     /// A repeat of this request id succeeds whatever its fields are, and the first entry stays.
@@ -6580,7 +6570,7 @@ pub mod schedule_request {
         /// At this Unix time in milliseconds. If it has passed, the entry is due at once.
         #[prost(uint64, tag = "6")]
         TimeMs(u64),
-        /// Again and again, until it is cancelled. Needs a name, and format 13.
+        /// Again and again, until it is cancelled. Needs a name.
         #[prost(message, tag = "10")]
         Repeat(super::Repeat),
     }
@@ -6598,7 +6588,7 @@ pub struct Repeat {
     /// With `cron`, the IANA name of a time zone. UTC if empty.
     #[prost(string, tag = "3")]
     pub zone: ::prost::alloc::string::String,
-    /// Skips a time while a group has yet to finish the entry of the last one. Needs format 14.
+    /// Skips a time while a group has yet to finish the entry of the last one.
     #[prost(bool, tag = "4")]
     pub no_overlap: bool,
 }
@@ -6714,14 +6704,12 @@ pub struct RangeRequest {
     /// `entry_bytes`.
     #[prost(uint64, tag = "6")]
     pub message_bytes_max: u64,
-    /// Instead of `start`: read the ids greater than this one. Servers with format 1 ignore this field.
+    /// Instead of `start`: read the ids greater than this one.
     #[prost(message, optional, tag = "7")]
     pub after: ::core::option::Option<EntryId>,
     /// Only the entries that have this text in a name or a value, ignoring the case of ASCII letters.
     /// `NAME=VALUE` also matches a field with exactly that name and value. `limit` counts the matches.
     /// The node examines every entry of the range, and sends a response at least every 4096 entries.
-    ///
-    /// Servers before format 15 may ignore this field. Their responses have no `examined`.
     #[prost(string, tag = "9")]
     pub filter: ::prost::alloc::string::String,
     /// Allows a response without entries, which reports `trimmed_id` if all entries of the range are gone.
@@ -6745,7 +6733,7 @@ pub struct RangeResponse {
     #[prost(message, repeated, tag = "1")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
     /// Set if trims or retention have removed entries that the call had yet to read: the greatest id that
-    /// they have removed. A read from 0-0 misses nothing at its start. Needs format 15.
+    /// they have removed. A read from 0-0 misses nothing at its start.
     #[prost(message, optional, tag = "2")]
     pub trimmed_id: ::core::option::Option<EntryId>,
     /// Set in every response of a call with a `filter`.
@@ -6754,7 +6742,7 @@ pub struct RangeResponse {
     /// With `end_at_last`: the greatest id that this call returns. A call that resumes it should have this `end`.
     #[prost(message, optional, tag = "4")]
     pub end: ::core::option::Option<EntryId>,
-    /// Confirms `having` and `end_at_last`, which servers before version 0.7.0 ignore.
+    /// Confirms `having` and `end_at_last`. A client need not check it.
     #[prost(bool, tag = "5")]
     pub knows_options: bool,
     /// With `report_position_lost`: set in the only response if the stream ends before `after`, or before
@@ -6833,11 +6821,10 @@ pub struct TailResponse {
     /// The entry for `until` has come. This is the last response.
     #[prost(bool, tag = "7")]
     pub ended: bool,
-    /// Confirms `having`, `until` and `report_caught_up`, which servers before version 0.7.0 ignore.
+    /// Confirms `having`, `until` and `report_caught_up`. A client need not check it.
     #[prost(bool, tag = "8")]
     pub knows_options: bool,
-    /// In the first response: the interval of heartbeats, which is at least 1,000. If it is 0, expect none: servers
-    /// before version 0.8.0 ignore the request.
+    /// In the first response: the interval of heartbeats, which is at least 1,000. It is 0 if none were requested.
     #[prost(uint32, tag = "9")]
     pub heartbeat_ms: u32,
 }
@@ -6943,7 +6930,7 @@ pub struct StreamStatus {
     /// What the stream keeps.
     #[prost(message, optional, tag = "7")]
     pub retention: ::core::option::Option<Retention>,
-    /// The shard that owns the stream. Servers before format 15 may leave it unset.
+    /// The shard that owns the stream.
     #[prost(uint32, optional, tag = "8")]
     pub shard: ::core::option::Option<u32>,
 }
@@ -7446,7 +7433,7 @@ pub mod streams_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Streams", "AppendAll"));
             self.inner.unary(req, path, codec).await
         }
-        /// Appends entries to up to 16 streams of one slot, all or none. It needs format 16.
+        /// Appends entries to up to 16 streams of one slot, all or none.
         pub async fn append_multi(
             &mut self,
             request: impl tonic::IntoRequest<super::AppendMultiRequest>,
@@ -7813,7 +7800,7 @@ pub mod streams_client {
             self.inner.unary(req, path, codec).await
         }
         /// Returns an access token, with which a browser can read or append over HTTP. It never allows more
-        /// than its issuer may do at that moment. It needs format 16.
+        /// than its issuer may do at that moment.
         pub async fn issue_token(
             &mut self,
             request: impl tonic::IntoRequest<super::IssueTokenRequest>,
@@ -7984,7 +7971,7 @@ pub mod streams_server {
             tonic::Response<super::AppendAllResponse>,
             tonic::Status,
         >;
-        /// Appends entries to up to 16 streams of one slot, all or none. It needs format 16.
+        /// Appends entries to up to 16 streams of one slot, all or none.
         async fn append_multi(
             &self,
             request: tonic::Request<super::AppendMultiRequest>,
@@ -8117,7 +8104,7 @@ pub mod streams_server {
             tonic::Status,
         >;
         /// Returns an access token, with which a browser can read or append over HTTP. It never allows more
-        /// than its issuer may do at that moment. It needs format 16.
+        /// than its issuer may do at that moment.
         async fn issue_token(
             &self,
             request: tonic::Request<super::IssueTokenRequest>,
@@ -9414,7 +9401,7 @@ pub mod reads_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Lets concurrent small reads share a call. Servers before version 0.8.0 lack this service.
+    /// Lets concurrent small reads share a call.
     #[derive(Debug, Clone)]
     pub struct ReadsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -9546,7 +9533,7 @@ pub mod reads_server {
             tonic::Status,
         >;
     }
-    /// Lets concurrent small reads share a call. Servers before version 0.8.0 lack this service.
+    /// Lets concurrent small reads share a call.
     #[derive(Debug)]
     pub struct ReadsServer<T> {
         inner: Arc<T>,

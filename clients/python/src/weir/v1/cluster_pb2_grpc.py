@@ -276,7 +276,7 @@ class ClusterServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def AddStandby(self, request, context):
-        """As AddNode, for a node that gets every shard and no vote. Needs format 13.
+        """As AddNode, for a node that gets every shard and no vote.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -284,14 +284,14 @@ class ClusterServicer(object):
 
     def SwitchVoters(self, request, context):
         """Gives the votes to these nodes, however few. All others become standbys. Returns when that is
-        recorded, and may be repeated safely. Needs format 13.
+        recorded, and may be repeated safely.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SetLeaderZone(self, request, context):
-        """Sets the zone whose nodes lead while they can. Needs format 13.
+        """Sets the zone whose nodes lead while they can.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -359,7 +359,8 @@ class ClusterServicer(object):
     def FinishUpgrade(self, request, context):
         """Enables the newest format that the called node knows, in the replicated log too. Afterwards no
         node can return to an earlier version. Refused while a member runs an earlier version or does
-        not answer. May be repeated safely.
+        not answer. If the upgrade to the previous release was never finished, it finishes that one.
+        May be repeated safely.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -241,7 +241,7 @@ class GroupsServicer(object):
         settlements and ends the call. If the node stops or loses the majority, the call fails: continue
         at another node, where all tokens stay valid. The last delivery of an entry that has ever timed
         out is the only open one of its call. A call that has let a delivery time out gets one at a time
-        until it settles one. Before format 14, a call only has at most one last delivery open.
+        until it settles one.
 
         To stop cleanly, send `stop` and read on until a response has `stopped`. Settle the deliveries
         that you have begun, RELEASE the others, and end your requests.
@@ -280,7 +280,7 @@ class GroupsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def GetJobs(self, request, context):
-        """Returns the states of jobs. A job is one entry as one group sees it. Needs format 17.
+        """Returns the states of jobs. A job is one entry as one group sees it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -288,8 +288,7 @@ class GroupsServicer(object):
 
     def WaitForJob(self, request, context):
         """Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
-        the job is unknown, or if the group keeps no outcomes. It may be repeated after any error. Needs
-        format 17.
+        the job is unknown, or if the group keeps no outcomes. It may be repeated after any error.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -297,7 +296,7 @@ class GroupsServicer(object):
 
     def CancelJob(self, request, context):
         """Ends a job unless it has ended, and returns the state in which it was. If that is RUNNING, the
-        work may still happen. Other groups still get the entry. Needs format 17.
+        work may still happen. Other groups still get the entry.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class ReadsStub(object):
-    """Lets concurrent small reads share a call. Servers before version 0.8.0 lack this service.
+    """Lets concurrent small reads share a call.
     """
 
     def __init__(self, channel):
@@ -43,7 +43,7 @@ class ReadsStub(object):
 
 
 class ReadsServicer(object):
-    """Lets concurrent small reads share a call. Servers before version 0.8.0 lack this service.
+    """Lets concurrent small reads share a call.
     """
 
     def ReadMany(self, request, context):
@@ -72,7 +72,7 @@ def add_ReadsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Reads(object):
-    """Lets concurrent small reads share a call. Servers before version 0.8.0 lack this service.
+    """Lets concurrent small reads share a call.
     """
 
     @staticmethod

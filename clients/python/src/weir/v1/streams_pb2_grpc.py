@@ -185,7 +185,7 @@ class StreamsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def AppendMulti(self, request, context):
-        """Appends entries to up to 16 streams of one slot, all or none. It needs format 16.
+        """Appends entries to up to 16 streams of one slot, all or none.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -300,7 +300,7 @@ class StreamsServicer(object):
 
     def IssueToken(self, request, context):
         """Returns an access token, with which a browser can read or append over HTTP. It never allows more
-        than its issuer may do at that moment. It needs format 16.
+        than its issuer may do at that moment.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
