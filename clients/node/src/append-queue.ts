@@ -22,12 +22,6 @@ const ATTEMPT_MS_MIN = 1000;
 /** Half of the time for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones. */
 const NUMBERED_TIMEOUT_MS_MAX = 300_000;
 
-/** From this format on, a stream finds the request id of a single entry whichever method has stored it. */
-const FORMAT_OF_SHARED_IDS = 16;
-
-/** From this format on, an append can name an unanswered one that it follows. */
-const FORMAT_OF_FOLLOWING = 16;
-
 /** The most batches that are ahead. A batch holds its streams for at least this part of the usual time. */
 const AHEAD_MAX = 16;
 
@@ -118,10 +112,10 @@ export class AppendQueue {
   }
 
   /** Frees the streams of an unanswered batch, if it is small and has been under way for a while. Returns whether it has done so. */
-  unblockStreams(batch: Batch, clusterFormat: number): boolean {
+  unblockStreams(batch: Batch): boolean {
     const count = batch.waiting.length;
     const isDue = performance.now() - batch.madeAt >= Math.max(this.#usualMs / AHEAD_MAX, HOLD_MS_PER_APPEND * count);
-    if (!isDue || clusterFormat < FORMAT_OF_FOLLOWING) return false;
+    if (!isDue) return false;
     const isSuited = count <= AHEAD_APPENDS_MAX && batch.requests.every((it) => it.answered !== undefined);
     const hasRoom = this.#ahead.size < AHEAD_MAX && [...this.#ahead].every((it) => it.failuresCount === 0);
     if (!isSuited || !hasRoom) return false;
@@ -172,9 +166,9 @@ export class AppendQueue {
   }
 
   /** Takes appends of a leader's ready streams, and numbers them. */
-  nextBatch(leader: Leader, clusterFormat: number): Batch {
+  nextBatch(leader: Leader): Batch {
     const ready = this.#ready.get(leader) ?? new Fifo();
-    const waiting = this.#takeFrom(ready, clusterFormat);
+    const waiting = this.#takeFrom(ready);
     this.#ready.delete(leader);
     if (ready.first) this.#ready.set(leader, ready);
     const deadline = performance.now() + this.timeoutMs;
@@ -194,13 +188,13 @@ export class AppendQueue {
   }
 
   /** A large append is alone, since a node refuses a message that is too large as a whole. So is one of `appendAll`. */
-  #takeFrom(ready: Fifo<Fifo<Waiting>>, clusterFormat: number): Waiting[] {
+  #takeFrom(ready: Fifo<Fifo<Waiting>>): Waiting[] {
     const taken: Waiting[] = [];
     let bytes = 0;
     for (let ofStream = ready.first; ofStream; ofStream = ready.first) {
       const countBefore = taken.length;
       for (let it = ofStream.first; it && taken.length < BATCH_APPENDS; it = ofStream.first) {
-        if (clusterFormat >= FORMAT_OF_SHARED_IDS) it.append.request = asSingle(it.append.request);
+        it.append.request = asSingle(it.append.request);
         const bytesWithIt = isAll(it.append.request) ? Infinity : bytes + it.append.bytes;
         if (taken.length > 0 && (bytesWithIt > BATCH_BYTES || this.#mustWait(it.append))) break;
         bytes = bytesWithIt;

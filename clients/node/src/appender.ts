@@ -98,12 +98,12 @@ export class Appender {
   readonly #sendReady = (): void => {
     this.#isSendingDue = false;
     for (const lane of this.#lanes.values()) {
-      if (lane.newest && this.#queue.unblockStreams(lane.newest, this.nodes.format)) lane.newest = undefined;
+      if (lane.newest && this.#queue.unblockStreams(lane.newest)) lane.newest = undefined;
     }
     for (const leader of this.#queue.readyLeaders) {
       const lane = this.#lanes.get(leader) ?? new Lane();
       this.#lanes.set(leader, lane);
-      if (!lane.newest && this.#batchesCount < BATCHES_MAX) void this.#send(lane, this.#queue.nextBatch(leader, this.nodes.format));
+      if (!lane.newest && this.#batchesCount < BATCHES_MAX) void this.#send(lane, this.#queue.nextBatch(leader));
     }
     if (this.#onClosed && this.#queue.isEmpty) {
       for (const lane of this.#lanes.values()) lane.endCall();

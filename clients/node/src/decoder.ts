@@ -5,7 +5,7 @@
 // doesn't depend on the reading.
 
 import { types } from "node:util";
-import { type Choice, type Choices, Draft, keyOf, type Place } from "./readings";
+import { type Choice, type Choices, Draft, keyOf, type Ambiguity } from "./readings";
 import { complaintsOf, type Issue, pathOf, type Schema, type Validated, validate } from "./schema";
 import { ValueType } from "./value-type";
 import { differenceOf, isContainer, valueAt } from "./values";
@@ -65,7 +65,7 @@ export class Decoder<Output> {
   }
 
   /** What the schema accepts if these places, which have the same readings, take another one. */
-  #otherReadings(group: Place[], { draft: { choices } }: Accepted<Output>): Accepted<Output>[] {
+  #otherReadings(group: Ambiguity[], { draft: { choices } }: Accepted<Output>): Accepted<Output>[] {
     const numbers = [...(group[0]?.readings.keys() ?? [])].filter((it) => it !== group[0]?.chosen);
     return numbers.flatMap((chosen) => {
       const draft = this.#draftWith(choices, group.map(({ path }) => ({ path, chosen })));
@@ -117,8 +117,8 @@ function sumOf(numbers: number[]): number {
 }
 
 /** The items of a list change their readings together, so that a long list needs few attempts. */
-function groupsOf(places: Place[]): Place[][] {
-  const groups = new Map<string, Place[]>();
+function groupsOf(places: Ambiguity[]): Ambiguity[][] {
+  const groups = new Map<string, Ambiguity[]>();
   for (const place of places) {
     const key = keyOf([...place.path.map((it) => (typeof it === "number" ? 0 : it)), typeof place.readings[0], place.chosen]);
     const group = groups.get(key) ?? [];
@@ -129,7 +129,7 @@ function groupsOf(places: Place[]): Place[][] {
 }
 
 /** Whether the schema has left the chosen reading as it is. A default for a missing member changes nothing that the entry has. */
-function isKept(place: Place | undefined, { value }: Accepted<unknown>): boolean {
+function isKept(place: Ambiguity | undefined, { value }: Accepted<unknown>): boolean {
   if (!place) return false;
   const reading = place.readings[place.chosen];
   const result = valueAt(value, place.path);
@@ -138,7 +138,7 @@ function isKept(place: Place | undefined, { value }: Accepted<unknown>): boolean
 }
 
 /** For values that the schema changes in every reading: an issue for each one whose result may be wrong. */
-function doubtsOf(group: Place[], accepted: Accepted<unknown>, others: Accepted<unknown>[]): Issue[] {
+function doubtsOf(group: Ambiguity[], accepted: Accepted<unknown>, others: Accepted<unknown>[]): Issue[] {
   return group.flatMap(({ path, readings, chosen, isTypeKnown }) => {
     const result = valueAt(accepted.value, path);
     if (readings[chosen] === null && isCoercedNull(result)) return [{ path, message: "it is missing or null" }];

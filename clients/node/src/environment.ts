@@ -15,7 +15,9 @@ export function passwordOfEnvironment(): string | undefined {
   if (WEIR_PASSWORD || !WEIR_PASSWORD_FILE) return WEIR_PASSWORD;
   const content = readFileSync(WEIR_PASSWORD_FILE);
   const encoding = { fffe: "utf-16le", feff: "utf-16be" }[content.toString("hex", 0, 2)];
-  const lines = new TextDecoder(encoding).decode(content).split(/\r?\n/).filter((line) => line.trim());
+  const text = new TextDecoder(encoding).decode(content);
+  if (text.includes("\0")) throw new Error(`WEIR_PASSWORD_FILE names ${WEIR_PASSWORD_FILE}, which is not text: save it as UTF-8`);
+  const lines = text.split(/\r?\n/).filter((line) => line.trim());
   if (lines.length === 0) throw new Error(`WEIR_PASSWORD_FILE names ${WEIR_PASSWORD_FILE}, which is empty`);
   return lines.find((line) => !/^\s*#+(\s|$)/.test(line)) ?? lines[0];
 }

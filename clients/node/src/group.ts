@@ -128,12 +128,7 @@ export class Group<J extends Job = Job> {
       position: fromEnd ? { end: true } : null,
       keepFinishedMs: keepFinishedMs === undefined ? undefined : whole("keepFinishedMs", keepFinishedMs),
     };
-    const declared = this.#nodes.call<DeclareGroupResponse__Output>((node, ...rest) => node.groups.declareGroup(request, ...rest), true);
-    const { warnings } = await declared.catch(async (error) => {
-      if (!(error instanceof WeirError && error.reason === "NO_SUCH_METHOD")) throw error;
-      await this.create({ ...options, fromEnd, existOk: true });
-      return { warnings: ["the node is too old for `declare`, which only creates a missing group"] };
-    });
+    const { warnings } = await this.#nodes.call<DeclareGroupResponse__Output>((node, ...rest) => node.groups.declareGroup(request, ...rest), true);
     for (const warning of warnings) warn(`group ${this.name} of ${this.stream}: ${warning}`);
     return this;
   }

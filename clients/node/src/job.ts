@@ -20,7 +20,7 @@ const RETRY_MS_MAX = 300_000;
 
 export type Handler<J extends Job = Job> = (job: J) => unknown;
 
-/** Missing from an older node, and for a group without a policy. */
+/** Missing for a group without a policy. */
 export type RetryRules = RetryRules__Output | null;
 
 /** The job was `cancelled`, was `taken` by another worker, has `timed_out`, or the worker has `stopped`. */

@@ -2,7 +2,7 @@
 
 import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type CallOptions, connectivityState, Metadata, type requestCallback } from "@grpc/grpc-js";
+import { type CallOptions, connectivityState, Metadata, type requestCallback, status } from "@grpc/grpc-js";
 import { errorOf, Failure, Unavailable, UnknownOutcome, WeirError } from "./errors";
 import { Gate } from "./gate";
 import type { Leader__Output } from "./generated/weir/v1/Leader";
@@ -19,6 +19,10 @@ const RECONNECT_AFTER_MS = 1000;
 
 /** The most streaming calls on one connection. By default, HAProxy allows 100 calls, and nginx 128. */
 const OPEN_CALLS_MAX = 64;
+
+/** The previous release, and its format. Older nodes would ignore the newer fields of a request. */
+const OLDEST_RELEASE = "0.8.0";
+const OLDEST_FORMAT = 17;
 
 const NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)";
 
@@ -54,7 +58,7 @@ export class Nodes {
   readonly timeoutMs: number;
   readonly gates: Record<"unary" | "range" | "follower", Gate>;
   /** That of the cluster; 0 until a node has named it. */
-  format = 0;
+  #format = 0;
   readonly #all: Node[];
   readonly #connections = new Map<Node, Connection[]>();
   readonly #connect: (address: string) => Node;
@@ -144,7 +148,7 @@ export class Nodes {
     connection.openCallsCount++;
     try {
       // grpc-js waits for ever to connect to a frozen node.
-      if (connection.stubs.streams.getChannel().getConnectivityState(false) !== connectivityState.READY) {
+      if (!this.#hasAnswer || connection.stubs.streams.getChannel().getConnectivityState(false) !== connectivityState.READY) {
         connection.probe ??= this.#probe(connection.stubs, Math.min(timeoutMs, PING_TIMEOUT_MS)).finally(() => {
           connection.probe = undefined;
         });
@@ -227,9 +231,15 @@ export class Nodes {
     return error.isTemporary ? new Unavailable(`${summary}: ${error.message}`, error) : error;
   }
 
-  /** Fails unless the node answers. */
+  /** Fails unless the node answers. The first answer, which precedes every other call, must come from a cluster that is new enough. */
   async #probe(node: Node, timeoutMs: number): Promise<void> {
     await this.#send(node, checkHealth, timeoutMs);
+    if (!this.#hasAnswer && this.#format < OLDEST_FORMAT) {
+      // A node names no format, or the first one, until it has learnt that of its cluster.
+      if (this.#format <= 1) throw new WeirError(`the node is starting, or runs a version before ${OLDEST_RELEASE}`);
+      const message = `the cluster's format is ${this.#format}: upgrade all nodes to ${OLDEST_RELEASE} or later, then run \`weir upgrade finish\``;
+      throw new WeirError(message, { code: status.FAILED_PRECONDITION, reason: "FORMAT_TOO_OLD" });
+    }
     this.#hasAnswer = true;
   }
 
@@ -258,7 +268,7 @@ export class Nodes {
 
   /** Learns which cluster has answered. The clusters that it has fenced will refuse this client's calls. */
   #noteCluster(said: Metadata): void {
-    this.format = Number(said.get("weir-format")[0] ?? 0);
+    this.#format = Number(said.get("weir-format")[0] ?? 0);
     const [fences] = said.get("weir-fences");
     if (fences) this.#metadata.set("weir-fences", fences);
     const cluster = said.get("weir-cluster")[0]?.toString() ?? this.#cluster;

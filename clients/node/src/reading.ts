@@ -62,7 +62,6 @@ export async function* read(nodes: Nodes, stream: string, all: RangeOptions): As
   const isDone = () => limit !== undefined && request.limit === 0;
   const start = (node: Node) => node.streams.range({ ...request, reportPositionLost }, nodes.metadataFor(node));
   for await (const response of responses(nodes, { kind: "range", start, isDone, signal: options.signal })) {
-    if (request.having || endAtLast) checkKnowsOptions(response);
     if (response.positionLost) throw new PositionLost(stream, idOf(request.after), idOf(response.positionLost.lastId));
     yield* entriesOf(stream, response, options);
     if (response.end && !reverse) request.end = response.end;
@@ -81,7 +80,6 @@ export async function* follow(nodes: Nodes, stream: string, all: FollowOptions):
   const watch = silence.watch.bind(silence)<TailResponse__Output>;
   let hasEnded = false;
   for await (const response of responses(nodes, { kind: "follower", start, watch, isDone: () => hasEnded, signal: options.signal })) {
-    if (request.having || until || request.reportCaughtUp) checkKnowsOptions(response);
     if (response.positionLost) {
       const lost = new PositionLost(stream, idOf(request.after), idOf(response.positionLost.lastId));
       // A reader that waits for an end would wait for ever.
@@ -126,12 +124,6 @@ function text(option: string, value: string): string {
   return value;
 }
 
-/** An older node ignores the options that it doesn't know. */
-function checkKnowsOptions(response: { knowsOptions: boolean }): void {
-  if (response.knowsOptions) return;
-  throw new WeirError("an option of this read needs nodes of version 0.7.0", { code: status.UNIMPLEMENTED, reason: "UNKNOWN_OPTION" });
-}
-
 function startOf(after?: string, since?: Date): EntryId__Output | null {
   if (since === undefined) return after === undefined ? null : idMessage(after);
   if (after !== undefined) throw new TypeError("give after or since, not both");
@@ -145,9 +137,6 @@ function resumes({ after }: ReadOptions): boolean {
 }
 
 function entriesOf(stream: string, response: Omit<RangeResponse__Output, "end">, options: ReadOptions): Entry[] {
-  if (options.where && !response.examined) {
-    throw new WeirError("the node is too old for `where`", { code: status.UNIMPLEMENTED, reason: "NO_FILTERS" });
-  }
   if (response.trimmedId) {
     const trimmed = new Trimmed(stream, idOf(response.trimmedId));
     if (options.throwIfTrimmed ?? resumes(options)) throw trimmed;

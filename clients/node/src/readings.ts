@@ -10,7 +10,7 @@ import { isContainer, type Members, put, valueAt } from "./values";
 const DATE = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d))?$/;
 
 /** A value that has several readings. */
-export interface Place {
+export interface Ambiguity {
   readonly path: Path;
   readonly readings: readonly unknown[];
   /** The number of the reading that the data has. */
@@ -19,7 +19,7 @@ export interface Place {
 }
 
 /** The reading to take for one value. */
-export type Choice = Pick<Place, "path" | "chosen">;
+export type Choice = Pick<Ambiguity, "path" | "chosen">;
 
 /** The key of each choice is `keyOf` its path. A value without a choice takes its first reading. */
 export type Choices = ReadonlyMap<string, Choice>;
@@ -31,7 +31,7 @@ export function keyOf(path: Path): string {
 /** One way to read an entry. */
 export class Draft {
   readonly data: Members;
-  readonly places = new Map<string, Place>();
+  readonly places = new Map<string, Ambiguity>();
 
   constructor(fields: Record<string, Buffer>, type: ValueType, readonly choices: Choices) {
     this.data = this.#objectOf(fields, type, [], readingsOfField);
@@ -42,7 +42,7 @@ export class Draft {
   }
 
   /** A member that is missing has a place, too: it may be a null, which is not stored. */
-  placeAt(path: Path): Place | undefined {
+  placeAt(path: Path): Ambiguity | undefined {
     const key = keyOf(path);
     const isMissing = path.length > 0 && isContainer(valueAt(this.data, path.slice(0, -1))) && valueAt(this.data, path) === undefined;
     if (isMissing && !this.places.has(key)) this.#choose(path, [undefined, null], false);

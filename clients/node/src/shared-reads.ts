@@ -18,9 +18,6 @@ const READS_MAX = 1000;
 /** With so many calls under way, further reads gather. With only one, a shard without a leader would hold up all others. */
 const CALLS_MAX = 4;
 
-/** For how long all reads go alone after a node has lacked the method. */
-const ALONE_FOR_MS = 60_000;
-
 interface Waiting {
   read: Read;
   resolve(result?: ReadResult__Output): void;
@@ -33,7 +30,6 @@ export class SharedReads {
   readonly #open = new Set<Promise<unknown>>();
   #callsCount = 0;
   #isSendingDue = false;
-  #aloneUntil = 0;
 
   constructor(private readonly nodes: Nodes) {}
 
@@ -41,7 +37,7 @@ export class SharedReads {
   read(stream: string, read: Read): Promise<ReadResult__Output | undefined> {
     const result = new Promise<ReadResult__Output | undefined>((resolve, reject) => {
       // A read whose request can't be encoded must fail only itself.
-      if (typeof stream !== "string" || performance.now() < this.#aloneUntil) return resolve(undefined);
+      if (typeof stream !== "string") return resolve(undefined);
       this.#push(this.nodes.leaderOf(stream), { read, resolve, reject });
       if (!this.#isSendingDue) setImmediate(this.#sendReady);
       this.#isSendingDue = true;
@@ -91,10 +87,7 @@ export class SharedReads {
     const node = nodes.nodeAt(leader);
     const attempt: Attempt<ReadManyResponse__Output> = (at, ...rest) => at.reads.readMany({ reads: reads.map((it) => it.read) }, ...rest);
     const response = await nodes.once(node, attempt, Math.min(FIRST_ATTEMPT_MS, nodes.timeoutMs / 4));
-    if (response instanceof Failure) {
-      if (response.error.code === status.UNIMPLEMENTED) this.#aloneUntil = performance.now() + ALONE_FOR_MS;
-      return false;
-    }
+    if (response instanceof Failure) return false;
     nodes.noteLeaders(response.leaders);
     for (const [at, read] of reads.entries()) {
       const result = response.results[at] as ReadResult__Output;

@@ -34,7 +34,7 @@ export class Silence {
       for await (const response of responses) {
         wait?.end();
         if (heartbeatMs !== undefined && (wait?.stepsCount ?? 0) < STEPS) this.#factor = 1;
-        // A node confirms heartbeats in its first response. An older one sends none.
+        // A node confirms heartbeats in its first response.
         heartbeatMs ??= response.heartbeatMs;
         this.#openingSince = Infinity;
         yield response;

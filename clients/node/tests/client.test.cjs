@@ -18,11 +18,12 @@ async function nextEntry(client, stream, after = "0") {
 
 /**
  * A node that answers each append with the id 7-0, unless `onRequest` returns an error. Returns a client of it.
- * @type {(t: import("node:test").TestContext, onRequest: (call: object, appends: object[]) => unknown) => Promise<Client>}
+ * @type {(t: import("node:test").TestContext, onRequest: (call: object, appends: object[]) => unknown, format?: string) => Promise<Client>}
  */
-async function fakeNode(t, onRequest) {
+async function fakeNode(t, onRequest, format = "17") {
   /** @type {grpc.handleBidiStreamingCall<object, object>} */
   const answer = (call) => {
+    call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": format }));
     call.on("end", () => call.end());
     call.on("data", ({ appends }) => {
       const error = onRequest(call, appends);
@@ -326,6 +327,8 @@ test("a password file is read as people save it", async (t) => {
     writeFileSync(variables.WEIR_PASSWORD_FILE, "\ufeff# Ann's\r\n\r\n#sécret\r\nolder", encoding);
     assert(await new Client().append("s", { n: 1 }));
   }
+  writeFileSync(variables.WEIR_PASSWORD_FILE, "secret", "utf16le");
+  assert.throws(() => new Client(), /save it as UTF-8/);
 });
 
 for (const kind of ["follower", "worker"]) {
@@ -337,15 +340,32 @@ for (const kind of ["follower", "worker"]) {
       if (failure) call.emit("error", failure);
       else call.write({ heartbeatMs: 20 });
     };
+    /** @type {grpc.handleUnaryCall<object, object>} */
+    const ready = (call, done) => {
+      call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": "17" }));
+      done(null, {});
+    };
     const check = { ...v1.Streams.service.Append, path: "/grpc.health.v1.Health/Check" };
     const server = new grpc.Server();
     const methods = { tail: v1.Streams.service.Tail, consume: v1.Groups.service.Consume, check };
-    server.addService(methods, { tail: answer, consume: answer, check: (_, done) => done(null, {}) });
+    server.addService(methods, { tail: answer, consume: answer, check: ready });
     const client = await clientOf(t, server);
     const done = kind === "follower" ? all(client.follow("s")) : client.group("s", "g").work(() => {}, { warn() {} });
     await assert.rejects(done, /the third call/);
   });
 }
+
+test("nothing is sent to a cluster that is too old", async (t) => {
+  let appendsCount = 0;
+  /** @type {Parameters<typeof fakeNode>[1]} */
+  const count = (_, appends) => {
+    appendsCount += appends.length;
+  };
+  const client = await fakeNode(t, count, "16");
+  await assert.rejects(client.append("s", { n: 1 }), { reason: "FORMAT_TOO_OLD" });
+  await assert.rejects(all(client.follow("s")), { reason: "FORMAT_TOO_OLD" });
+  assert.equal(appendsCount, 0);
+});
 
 test("a request id with other fields is refused, unless the first wins", async (t) => {
   const { client } = await temporaryServer(t);

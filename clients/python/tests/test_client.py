@@ -24,6 +24,7 @@ from weir._runs import Run
 from weir.testing import make_job, work_until_empty
 from weir.v1 import cluster_pb2, groups_pb2, streams_pb2
 
+FORMAT = ("weir-format", "17")
 APPENDED = streams_pb2.AppendManyResponse(results=[{"appended": {"id": {"ms": 7}}}]).SerializeToString()
 
 
@@ -205,6 +206,7 @@ def test_a_client_with_one_address_connects_anew() -> None:
         peers.append(context.peer())
         if context.peer() == peers[0]:
             context.abort(grpc.StatusCode.UNAVAILABLE, "this connection is to a node without the majority")
+        context.send_initial_metadata([FORMAT])
         return APPENDED
 
     class Balancer(grpc.GenericRpcHandler):
@@ -218,13 +220,35 @@ def test_a_client_with_one_address_connects_anew() -> None:
     server.stop(None)
 
 
+@pytest.mark.parametrize(("said", "message"), [([("weir-format", "16")], "weir upgrade finish"), ([], "a version before 0.8.0")])
+def test_nothing_is_sent_to_a_cluster_that_is_too_old(said: list[tuple[str, str]], message: str) -> None:
+    methods = set()
+
+    def answer(_request: bytes, context: grpc.ServicerContext) -> bytes:
+        context.send_initial_metadata(said)
+        return b""
+
+    class Node(grpc.GenericRpcHandler):
+        def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
+            methods.add(details.method)
+            return grpc.unary_unary_rpc_method_handler(answer)
+
+    server = grpc.server(ThreadPoolExecutor(1), [Node()])
+    port = server.add_insecure_port("127.0.0.1:0")
+    server.start()
+    with pytest.raises(weir.Error, match=message):
+        weir.Client(f"127.0.0.1:{port}", timeout=120 if said else 3).append("s", {"n": 1})
+    server.stop(None)
+    assert methods == {"/grpc.health.v1.Health/Check"}
+
+
 def test_a_client_repeats_the_fences_that_it_has_learnt_and_warns_of_another_cluster(caplog: pytest.LogCaptureFixture) -> None:
     said = [("weir-cluster", "new"), ("weir-fences", "old:7")]
     received = []
 
     def answer(_request: bytes, context: grpc.ServicerContext) -> bytes:
         received.append(dict(context.invocation_metadata()).get("weir-fences"))
-        context.send_initial_metadata(said)
+        context.send_initial_metadata([FORMAT, *said])
         return APPENDED
 
     class Node(grpc.GenericRpcHandler):
@@ -405,6 +429,9 @@ def test_a_password_file_is_read_as_people_save_it(
     for encoding in ["utf-8", "utf-8-sig", "utf-16"]:
         (tmp_path / "password").write_bytes("# Ann's\r\n\r\n#sécret\r\nolder".encode(encoding))
         assert weir.Client().append("s", {"n": 1})
+    (tmp_path / "password").write_bytes("secret".encode("utf-16-le"))
+    with pytest.raises(ValueError, match="save it as UTF-8"):
+        weir.Client()
 
 
 class SilentNode(grpc.GenericRpcHandler):
@@ -427,6 +454,7 @@ class SilentNode(grpc.GenericRpcHandler):
                 context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
             if self.calls_count >= 3:
                 context.abort(grpc.StatusCode.PERMISSION_DENIED, "the third call")
+            context.send_initial_metadata([FORMAT])
             ended = threading.Event()
             context.add_callback(ended.set)
             yield (streams_pb2.TailResponse if is_tail else groups_pb2.ConsumeResponse)(heartbeat_ms=20).SerializeToString()

@@ -29,12 +29,6 @@ _ATTEMPT_MIN = 1.0
 # Half of the seconds for which a stream remembers numbered ids. With a longer timeout, ids are ordinary ones.
 _NUMBERED_TIMEOUT_MAX = 300
 
-# From this format on, a stream finds the request id of a single entry whichever method has stored it.
-_FORMAT_OF_SHARED_IDS = 16
-
-# From this format on, an append can name an unanswered one that it follows.
-_FORMAT_OF_FOLLOWING = 16
-
 # The most batches that are ahead. A batch holds its streams for at least this part of the usual time.
 _AHEAD_MAX = 16
 
@@ -121,11 +115,11 @@ class AppendQueue:
             self._by_stream[append.stream] = deque([append])
             self._free(append.stream)
 
-    def unblock_streams(self, batch: Batch, cluster_format: int) -> bool:
+    def unblock_streams(self, batch: Batch) -> bool:
         """Frees the streams of an unanswered batch, if it is small and has been under way for a while. Returns whether it has done so."""
         count = len(batch.appends)
         is_due = time.monotonic() - batch.made_at >= max(self._usual_time / _AHEAD_MAX, _HOLD_PER_APPEND * count)
-        if not is_due or cluster_format < _FORMAT_OF_FOLLOWING:
+        if not is_due:
             return False
         is_suited = count <= _AHEAD_APPENDS_MAX and all(it.request.HasField("answered") for it in batch.appends)
         has_room = len(self._ahead) < _AHEAD_MAX and not any(it.has_failed for it in self._ahead)
@@ -164,10 +158,10 @@ class AppendQueue:
         can_follow = isinstance(append.request, AppendRequest) and not (append.request.producer or append.request.request_id)
         return not can_follow and any(append.stream in batch.streams for batch in self._ahead)
 
-    def next_batch(self, leader: str, cluster_format: int) -> Batch:
+    def next_batch(self, leader: str) -> Batch:
         """Takes appends of a leader's ready streams, and numbers them."""
         ready = self._ready.pop(leader)
-        appends, size = self._take_from(ready, cluster_format)
+        appends, size = self._take_from(ready)
         if ready:
             self._ready[leader] = ready
         deadline = time.monotonic() + self._timeout
@@ -186,7 +180,7 @@ class AppendQueue:
         stale_at = time.time() + max(self._timeout, _NUMBERED_TIMEOUT_MAX)
         return Batch(leader, appends, {it.stream for it in appends}, min(attempt_time, self._timeout / 2), stale_at)
 
-    def _take_from(self, ready: deque[deque[Append]], cluster_format: int) -> tuple[list[Append], int]:
+    def _take_from(self, ready: deque[deque[Append]]) -> tuple[list[Append], int]:
         """A large append is alone, since a node refuses a message that is too large as a whole. So is one of `append_all`."""
         taken: list[Append] = []
         size = 0
@@ -194,8 +188,7 @@ class AppendQueue:
             waiting = ready[0]
             count_before = len(taken)
             while waiting and len(taken) < _BATCH_APPENDS:
-                if cluster_format >= _FORMAT_OF_SHARED_IDS:
-                    waiting[0].request = _as_single(waiting[0].request)
+                waiting[0].request = _as_single(waiting[0].request)
                 request = waiting[0].request
                 own_size = request.ByteSize() + (_BATCH_BYTES if isinstance(request, AppendAllRequest) else 0)
                 if taken and (size + own_size > _BATCH_BYTES or self._must_wait(waiting[0])):

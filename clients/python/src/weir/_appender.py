@@ -68,12 +68,12 @@ class Appender:
 
     def _take_batch(self) -> Batch | None:
         for newest in list(self._newest.values()):
-            if self._queue.unblock_streams(newest, self._nodes.format):
+            if self._queue.unblock_streams(newest):
                 del self._newest[newest.leader]
         leader = next((it for it in self._queue.ready_leaders if it not in self._newest), None)
         if leader is None or len(self._batches) == _BATCHES_MAX:
             return None
-        batch = self._queue.next_batch(leader, self._nodes.format)
+        batch = self._queue.next_batch(leader)
         self._batches.add(batch)
         if isinstance(batch.appends[0].request, AppendRequest):
             self._newest[leader] = batch

@@ -116,7 +116,7 @@ class Consumer:
         try:
             nodes.note_headers(node, responses.initial_metadata())
             for response in responses:
-                nodes.served.update(REQUEST_TYPES)
+                nodes.note_served(*REQUEST_TYPES)
                 runs = self._plan.runs_of(response)
                 with self._changed:
                     call.note(response)

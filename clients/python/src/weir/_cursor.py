@@ -95,11 +95,7 @@ class Cursor(ABC):
         if self.is_endless and not self.is_done:
             raise EndedEarly("the node has ended the call")
 
-    def _entries_of(self, response: Response, where: str, has_new_options: bool) -> list[Entry]:
-        if where and not response.HasField("examined"):
-            raise Error("the node is too old for `where`", grpc.StatusCode.UNIMPLEMENTED, "NO_FILTERS")
-        if has_new_options and not response.knows_options:
-            raise Error("an option of this read needs nodes of version 0.7.0", grpc.StatusCode.UNIMPLEMENTED, "UNKNOWN_OPTION")
+    def _entries_of(self, response: Response) -> list[Entry]:
         if response.HasField("trimmed_id"):
             trimmed_id = id_of(response.trimmed_id)
             message = f"entries of {self.stream} up to {trimmed_id} were trimmed before they were read"
@@ -126,7 +122,7 @@ class _RangeCursor(Cursor):
 
     def take(self, response: RangeResponse) -> Page:
         request = self.request
-        entries = self._entries_of(response, request.filter, bool(request.having or request.end_at_last))
+        entries = self._entries_of(response)
         if response.HasField("position_lost"):
             raise self._loss(response, request.after)
         if self.limit is not None:
@@ -160,7 +156,7 @@ class _TailCursor(Cursor):
     def take(self, response: TailResponse) -> Page:
         self.silence.note_response(response.heartbeat_ms)
         request = self.request
-        entries = self._entries_of(response, request.filter, bool(request.having or request.until or request.report_caught_up))
+        entries = self._entries_of(response)
         if response.HasField("position_lost"):
             loss = self._loss(response, request.after)
             # A reader that waits for an end would wait for ever.

@@ -107,14 +107,8 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
             position=groups_pb2.Position(end=True) if from_end else None,
             keep_finished_ms=None if keep_finished is None else ms(keep_finished),
         )
-        try:
-            warnings = (yield Call(lambda node: node.groups.DeclareGroup, request, repeatable=True)).warnings
-        except Error as error:
-            if error.reason != "NO_SUCH_METHOD":
-                raise
-            yield from self._create(from_end, exist_ok=True, options=options)
-            warnings = ["the node is too old for `declare`, which only creates a missing group"]
-        for warning in warnings:
+        declared = yield Call(lambda node: node.groups.DeclareGroup, request, repeatable=True)
+        for warning in declared.warnings:
             log.warning("group %s of %s: %s", self.name, self.stream, warning)
 
     def _create(self, from_end: bool, exist_ok: bool, options: Options) -> Calls[None]:

@@ -126,7 +126,7 @@ def job_of(message: groups_pb2.Delivery) -> Job:
 
 
 def retry_rules_of(response: groups_pb2.ConsumeResponse | groups_pb2.FetchResponse) -> groups_pb2.RetryRules | None:
-    """None from an older node, and for a group without a policy."""
+    """None for a group without a policy."""
     return response.retry_rules if response.HasField("retry_rules") else None
 
 

@@ -31,6 +31,10 @@ _RECONNECT_AFTER = 1.0
 # The request of the health check.
 _PROBE = b""
 
+# The previous release, and its format. Older nodes would ignore the newer fields of a request.
+_OLDEST_RELEASE = "0.8.0"
+_OLDEST_FORMAT = 17
+
 _INCONCLUSIVE = "the reply to an attempt was lost, and the repeated call can't tell whether that attempt has taken effect"
 _NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)"
 
@@ -79,12 +83,12 @@ class Nodes:
         """Set by the transport, which sends the request in the background, and passes the response's headers to `note_probe`."""
         self.timeout = settings.timeout
         self._has_answer = False
-        self.served: set[type] = set()
+        self._served: set[type] = set()
         """The types of the requests that have worked. Each method has a type of its own."""
         self._is_closed = False
         self._metadata = settings.login
         self._cluster: str | None = None
-        self.format = 0
+        self._format = 0
         """That of the cluster; 0 until a node has named it."""
 
     def connect(self) -> list[Node]:
@@ -135,7 +139,7 @@ class Nodes:
         """Learns which cluster and node have answered. The clusters that it has fenced will refuse this client's calls."""
         said = dict(iter(headers or ()))
         if said:
-            self.format = int(said.get("weir-format", 0))
+            self._format = int(said.get("weir-format", 0))
         if fences := said.get("weir-fences"):
             self._metadata = (*self._settings.login, ("weir-fences", fences))
         cluster = said.get("weir-cluster", self._cluster)
@@ -147,6 +151,16 @@ class Nodes:
         if leader := said.get("weir-leader"):
             first_slot, last_slot, node_id = map(int, re.split("[-=]", leader))
             self._leaders.note_leader(first_slot, last_slot, node_id, time.monotonic())
+
+    def note_served(self, *request_types: type) -> None:
+        """Records a response. The first one, which precedes every write, must come from a cluster that is new enough."""
+        if not self._served and self._format < _OLDEST_FORMAT:
+            # A node names no format, or the first one, until it has learnt that of its cluster.
+            if self._format <= 1:
+                raise Error(f"the node is starting, or runs a version before {_OLDEST_RELEASE}")
+            message = f"the cluster's format is {self._format}: upgrade all nodes to {_OLDEST_RELEASE} or later, then run `weir upgrade finish`"
+            raise Error(message, grpc.StatusCode.FAILED_PRECONDITION, "FORMAT_TOO_OLD")
+        self._served.update(request_types)
 
     def note_probe(self, node: Node, headers: Headers) -> None:
         """A probe changes nothing else, since its address may be that of another cluster."""
@@ -165,7 +179,7 @@ class Nodes:
         """Leaves a node that doesn't serve. Calls that fail there together move on by one node only."""
         error = failure if isinstance(failure, Error) else error_of(failure)
         # A proxy that restarts may answer 404, which gRPC turns into this code. An old node that lacks a method sends it, too.
-        if error.code == grpc.StatusCode.UNIMPLEMENTED and not error.reason and request_type in self.served:
+        if error.code == grpc.StatusCode.UNIMPLEMENTED and not error.reason and request_type in self._served:
             error = Error(f"a proxy has no route for this call, or the node is too old for it: {error}", metadata={"outcome": "NONE"})
         if error.is_temporary and not error.reason and node.may_use_proxy:
             error = Error(f"{error}{proxy_hint()}", error.code, metadata=error.metadata)
@@ -225,7 +239,7 @@ class Nodes:
         except (grpc.RpcError, Error) as failure:
             error = self.note_failure(node, failure, type(request if is_sent else _PROBE))
             return Failure.of(error) if is_sent else Failure(error, may_have_happened=False)
-        self.served.add(type(request))
+        self.note_served(type(request))
         return response
 
     def last_error(self, failure: Failure) -> Error:
@@ -239,7 +253,7 @@ class Nodes:
     def _probe(self, node: Node, timeout: float) -> Steps[None]:
         """grpcio doesn't say whether a failed call was sent, so a node must first show that it is there."""
         yield Send(node, node.health_check, _PROBE, timeout)
-        self.served.add(type(_PROBE))
+        self.note_served(type(_PROBE))
         self._has_answer = True
 
 

@@ -89,7 +89,7 @@ class Entries(BaseEntries[EntryType]):
                 response = next(self._call, None)
             if response is None:
                 return
-            nodes.served.add(self._cursor.request_type)
+            nodes.note_served(self._cursor.request_type)
             yield self._cursor.take(response)
             deadline = time.monotonic() + nodes.timeout
             silence.begin_wait()

@@ -46,6 +46,8 @@ def _password_of_file() -> str | None:
         return None
     content = Path(path).read_bytes()
     text = content.decode("utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+    if "\0" in text:
+        raise ValueError(f"WEIR_PASSWORD_FILE names {path}, which is not text: save it as UTF-8")
     lines = [line.removesuffix("\r") for line in text.split("\n") if line.strip()]
     if not lines:
         raise ValueError(f"WEIR_PASSWORD_FILE names {path}, which is empty")

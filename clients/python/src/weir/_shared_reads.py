@@ -27,9 +27,6 @@ _READS_MAX = 1000
 # With so many calls under way, further reads gather. With only one, a shard without a leader would hold up all others.
 _CALLS_MAX = 4
 
-# The seconds for which all reads go alone after a node has lacked the method.
-_ALONE_FOR = 60
-
 SmallRead = reads_pb2.LastEntryRequest | groups_pb2.GetGroupRequest | groups_pb2.GetJobsRequest
 
 _FIELD_NAMES = {reads_pb2.LastEntryRequest: "last_entry", groups_pb2.GetGroupRequest: "get_group", groups_pb2.GetJobsRequest: "get_jobs"}
@@ -54,7 +51,6 @@ class SharedReads:
         self._nodes = nodes
         self._start = start
         self._this_thread = _ThisThread()
-        self._alone_until = 0.0
         # Guards all that follows.
         self._lock = threading.RLock()
         self._by_leader: dict[str, deque[_Read]] = {}
@@ -64,7 +60,7 @@ class SharedReads:
     def read(self, request: SmallRead, perform: Callable[[Steps[None]], None]) -> Any:  # noqa: ANN401
         """Returns the response, or None if the read must go alone. This thread makes the call if one may begin."""
         # A handler of signals may have interrupted a read.
-        if self._this_thread.is_reading or time.monotonic() < self._alone_until:
+        if self._this_thread.is_reading:
             return None
         caller: SimpleQueue[_Outcome] = SimpleQueue()
         try:
@@ -80,8 +76,6 @@ class SharedReads:
 
     async def read_async(self, request: SmallRead) -> Any:  # noqa: ANN401
         """As `read`. The reads of this turn of the event loop share a call."""
-        if time.monotonic() < self._alone_until:
-            return None
         loop = asyncio.get_running_loop()
         caller = loop.create_future()
         with self._lock:
@@ -138,8 +132,6 @@ class SharedReads:
         request = reads_pb2.ReadManyRequest(reads=[read.message for read in reads])
         response = yield from nodes.once(node, node.reads.ReadMany, request, min(FIRST_ATTEMPT, nodes.timeout / 4))
         if isinstance(response, Failure):
-            if response.error.code == grpc.StatusCode.UNIMPLEMENTED:
-                self._alone_until = time.monotonic() + _ALONE_FOR
             return None
         nodes.note_leaders(response.leaders)
         answers = []

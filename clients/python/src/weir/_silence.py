@@ -49,7 +49,7 @@ class Silence:
         self.check_at = time.monotonic() + self._step
 
     def note_response(self, heartbeat_ms: int) -> None:
-        """A node confirms heartbeats in its first response. An older one sends none."""
+        """A node confirms heartbeats in its first response."""
         if self._is_opening:
             self._step = heartbeat_ms / 2000 or math.inf
         elif self._steps_count < _STEPS:

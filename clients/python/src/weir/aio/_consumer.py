@@ -104,7 +104,7 @@ class Consumer:
         try:
             self._session.nodes.note_headers(node, await result_of(exchange.initial_metadata()))
             while not call.is_done and (response := await result_of(exchange.read())):
-                self._session.nodes.served.update(REQUEST_TYPES)
+                self._session.nodes.note_served(*REQUEST_TYPES)
                 call.note(response)
                 self._state.follow_leader(self._session.nodes, node, response)
                 if response.deliveries:

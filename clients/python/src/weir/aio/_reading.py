@@ -73,7 +73,7 @@ class Entries(BaseEntries[EntryType]):
                 try:
                     session.nodes.note_headers(node, await self._before(deadline, self._call.initial_metadata()))
                     response = await self._next_response(deadline)
-                    session.nodes.served.add(self._cursor.request_type)
+                    session.nodes.note_served(self._cursor.request_type)
                     return response
                 except (grpc.RpcError, Error) as failure:
                     await self._pause_after(node, failure, deadline, pause)
