@@ -45,21 +45,17 @@ tests() {
     case $form in
     short) run_tests ;;
     ci) run_tests --include-ignored --skip long:: --skip apply_costs ;;
-    long) build_releases && run_tests --include-ignored ;;
+    long) build_release && run_tests --include-ignored ;;
     esac
 }
-released_commits=(0deac5c f68b2b6 6af96ef 0277910 89930e3 3a98da2 e4b3211 c6baad6 7246cda)
-build_releases() { # commit...; by default all
-    [ $# -gt 0 ] || set -- "${released_commits[@]}"
-    export WEIR_TEST_RELEASED=$cache/released WEIR_TEST_COMMITS=$*
-    for commit in "$@"; do tests/data/released/build "$WEIR_TEST_RELEASED" "$commit" || return; done
+previous_release=7246cda
+build_release() {
+    export WEIR_TEST_RELEASED=$cache/released
+    tests/data/released/build "$WEIR_TEST_RELEASED" $previous_release || return
     rm -rf "$WEIR_TEST_RELEASED/target"
 }
-# Only the mixed clusters of the long form.
-releases() { build_releases && run_tests --ignored upgrade::long::; }
-# The same with only the first release and the last one. The test that is skipped needs the second.
-build_first_and_last() { build_releases "${released_commits[0]}" "${released_commits[-1]}"; }
-first_and_last_release() { build_first_and_last && run_tests --ignored upgrade::long:: --skip the_rules_of_policies_change; }
+# Only the tests of the long form that run the program of the previous release.
+mixed_clusters() { build_release && run_tests --ignored upgrade::long:: crashed::long::; }
 # Only the tests of the long form that fill the memory of real nodes.
 full_memory() { run_tests --ignored memory::long::; }
 # The other forms run the same tests, but only this one shows that they pass without optimisation.
@@ -115,15 +111,14 @@ licences() {
 # Checks the workflows, the links in Rust's documentation, and that the protos and `weir-client` still serve the programs of the last release.
 interfaces() {
     local tools=$cache/standard-tools
-    local release=${released_commits[-1]}
     [ -x "$tools/bin/buf" ] || install_from_conda "$tools" actionlint=1.7.12 buf=1.66.0
     "$tools/bin/actionlint"
     RUSTDOCFLAGS=-Dwarnings cargo doc --locked -q --workspace --no-deps --document-private-items --keep-going
-    git archive "$release:proto" | "$tools/bin/buf" breaking proto --against '-#format=tar'
+    git archive "$previous_release:proto" | "$tools/bin/buf" breaking proto --against '-#format=tar'
     # By default, cargo-semver-checks is built with its 400 dependencies optimised, which takes far longer than this check.
     [ -x "$tools/bin/cargo-semver-checks" ] || cargo install -q --debug --locked cargo-semver-checks --version 0.51.0 --root "$tools" \
         --config 'profile.dev.package."*".opt-level=0' --config profile.dev.debug=false
-    "$tools/bin/cargo-semver-checks" semver-checks -p weir-client --default-features --release-type minor --baseline-rev "$release"
+    "$tools/bin/cargo-semver-checks" semver-checks -p weir-client --default-features --release-type minor --baseline-rev $previous_release
 }
 site() { scripts/site; }
 suites() { WEIR_TRIALS=$built/trials WEIR_TEST_BINARY=$built/weir scripts/conformance; }

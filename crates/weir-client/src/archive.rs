@@ -8,9 +8,6 @@ use crate::call::method;
 use crate::error::Effect;
 use crate::{Client, Error};
 
-/// The format that a write-off needs.
-const FORMAT_WRITE_OFFS: u32 = 12;
-
 impl Client {
     /// Checks the next few megabytes of the archive. Begin with `None`, and go on with
     /// [`Scrubbed::next`] until that is `None`.
@@ -26,7 +23,6 @@ impl Client {
     /// # Errors
     /// A replica has not confirmed the loss, or the call fails.
     pub async fn lost_entries(&self) -> Result<Vec<LostEntries>, Error> {
-        self.require_format(FORMAT_WRITE_OFFS).await?;
         let request = v1::WriteOffRequest { dry_run: true };
         Ok(self.unary(Effect::Read, request, method!(cluster, write_off)).await?.lost)
     }
@@ -37,7 +33,6 @@ impl Client {
     /// # Errors
     /// A replica has not confirmed the loss, or the call fails.
     pub async fn write_off(&self) -> Result<Vec<LostEntries>, Error> {
-        self.require_format(FORMAT_WRITE_OFFS).await?;
         let request = v1::WriteOffRequest { dry_run: false };
         Ok(self.idempotent(request, method!(cluster, write_off)).await?.lost)
     }

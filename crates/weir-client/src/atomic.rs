@@ -4,7 +4,6 @@ use bytes::Bytes;
 use weir_proto::v1;
 
 use crate::call::{Route, method};
-use crate::cluster::{FORMAT_APPLICATIONS, FORMAT_QUEUES};
 use crate::entry::{Fields, field_messages};
 use crate::{Client, Conditions, EntryId, Error, IntoBytes, random};
 
@@ -81,7 +80,6 @@ impl Client {
     /// [`Error::Unknown`]: either all entries were appended, or none. Its metadata has the `producer` and the `request_id`
     /// with which [`AppendMulti::once`] repeats the call.
     pub async fn append_multi(&self, multi: AppendMulti) -> Result<Vec<Vec<EntryId>>, Error> {
-        self.require_format(FORMAT_APPLICATIONS).await?;
         let AppendMulti { mut appends, conditions } = multi;
         let first_wins = conditions.first_wins;
         let (producer, request_id) = request_of(conditions)?;
@@ -124,7 +122,6 @@ impl Client {
         mut append: AppendAll,
         conditions: Conditions,
     ) -> Result<Vec<EntryId>, Error> {
-        self.require_format(FORMAT_QUEUES).await?;
         let span = self.tracing().sending(&append.stream, &mut append.entries);
         let route = Route::LeaderOf(append.stream.clone());
         let message = v1::AppendAllRequest {

@@ -11,16 +11,13 @@ pub use weir_proto::v1::{
 };
 
 use crate::call::method;
-use crate::cluster::{FORMAT_OPERATIONS, next_message};
+use crate::cluster::next_message;
 use crate::error::Effect;
 use crate::{Client, Detail, Error};
 
 /// The size limit for a backup response. It fits a block with the largest entry that a node can be configured
 /// to accept.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
-
-/// The format from which a cluster keeps a [`RestoreRecord`].
-const FORMAT_RECORDS: u32 = 13;
 
 /// The most fingerprints in a [`BackupIncrementRequest`].
 pub const KNOWN_SPANS_MAX: usize = 1_000_000;
@@ -100,7 +97,6 @@ impl Client {
     /// # Errors
     /// The call fails. Some of the pieces may have been restored.
     pub async fn restore(&self, request: RestoreRequest) -> Result<Vec<Bytes>, Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         Ok(self.unary(Effect::Write, request, method!(cluster, restore)).await?.existing)
     }
 
@@ -112,7 +108,6 @@ impl Client {
         &self,
         record: Option<RestoreRecord>,
     ) -> Result<Option<RestoreRecord>, Error> {
-        self.require_format(FORMAT_RECORDS).await?;
         let request = v1::RecordRestoreRequest { record };
         Ok(self.idempotent(request, method!(cluster, record_restore)).await?.record)
     }

@@ -72,6 +72,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
+        self.check_cluster().await?;
         let attempt = &|node, deadline: Instant| {
             let mut request = self.request(message.clone());
             if effect == Effect::Write {
@@ -154,6 +155,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
+        self.check_cluster().await?;
         let usual = limits::turn(self.0.timeout, self.nodes_count()).min(limits::KEEPALIVE_TIMEOUT);
         let first = if heartbeats.has_given_up() { limits::TURN_MIN } else { usual };
         let read_timeout = ReadTimeout::Growing { first, began: Instant::now() };

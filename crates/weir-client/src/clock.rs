@@ -7,9 +7,6 @@ use crate::call::method;
 use crate::error::Effect;
 use crate::{Client, Error};
 
-/// The cluster format version that `lower_clock` and `keys_ahead` need.
-const FORMAT_LOWERING: u32 = 13;
-
 impl Client {
     /// Sets a shard's clock back to that of the nodes, if it is far ahead. Returns the difference in
     /// milliseconds, or 0. May be repeated safely.
@@ -17,7 +14,6 @@ impl Client {
     /// # Errors
     /// The call fails.
     pub async fn lower_clock(&self, shard: u32) -> Result<u64, Error> {
-        self.require_format(FORMAT_LOWERING).await?;
         let request = v1::LowerClockRequest { shard };
         Ok(self.idempotent(request, method!(cluster, lower_clock)).await?.lowered_ms)
     }
@@ -28,7 +24,6 @@ impl Client {
     /// # Errors
     /// The call fails.
     pub async fn keys_ahead(&self, shard: u32, position: u64) -> Result<KeysAhead, Error> {
-        self.require_format(FORMAT_LOWERING).await?;
         let request = v1::ListKeysAheadRequest { shard, position };
         self.unary(Effect::Read, request, method!(cluster, list_keys_ahead)).await
     }

@@ -1,7 +1,5 @@
 //! The cluster's status, its upgrade, and the replacement of a node.
 
-use std::sync::atomic::Ordering;
-
 use futures::Stream;
 use tonic::codec::Streaming;
 use tonic::{Response, Status};
@@ -9,35 +7,11 @@ use weir_proto::v1;
 
 use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, never_sent, next_step};
-use crate::{Client, Detail, Error};
+use crate::{Client, Error};
 
 pub use weir_proto::v1::{
     Lag, Node, ReplaceNodeProgress as Progress, Shard, StatusResponse as NodeStatus,
 };
-
-/// The first cluster format version with conditional appends and the methods that remove entries.
-pub(crate) const FORMAT_CONDITIONS: u32 = 7;
-
-/// The first cluster format version with the service `Groups`, `ListStreams` and `SetRetention`.
-pub(crate) const FORMAT_GROUPS: u32 = 7;
-/// The cluster format version that users, membership changes and restores need.
-pub(crate) const FORMAT_OPERATIONS: u32 = 7;
-/// The first cluster format version in which every node lists the groups of all streams.
-pub(crate) const FORMAT_ALL_GROUPS: u32 = 11;
-/// The cluster format version that scheduled entries, a group's controls and pauses, atomic appends and
-/// defaults by key prefix need.
-pub(crate) const FORMAT_QUEUES: u32 = 11;
-
-/// The cluster format version that a group's quotas and repeating scheduled entries need.
-pub(crate) const FORMAT_QUOTAS: u32 = 13;
-/// The first cluster format version in which a repeating entry can skip a run to avoid an overlap.
-pub(crate) const FORMAT_NO_OVERLAP: u32 = 14;
-/// The first cluster format version with appends to several streams, access tokens and `ExpireStream`.
-pub(crate) const FORMAT_APPLICATIONS: u32 = 16;
-/// The first cluster format version with outcomes, cancellations and priorities of jobs.
-pub(crate) const FORMAT_JOBS: u32 = 17;
-/// The first cluster format version in which retention keeps the jobs of every group, unless the group opts out.
-pub(crate) const FORMAT_PROTECTION: u32 = 18;
 
 /// A request to replace a lost node by a new one.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -90,37 +64,13 @@ impl Client {
         only.call(Effect::Read, attempt).await
     }
 
-    async fn brief_status_of(&self, node: ChosenNode) -> Result<Response<NodeStatus>, Status> {
+    pub(crate) async fn brief_status_of(
+        &self,
+        node: ChosenNode,
+    ) -> Result<Response<NodeStatus>, Status> {
         let mut request = self.request(v1::StatusRequest {});
         request.metadata_mut().insert(v1::BRIEF, 1.into());
         node.cluster().status(request).await
-    }
-
-    /// Fails unless the cluster uses at least this format. Older nodes would ignore the newer fields of
-    /// a request, and lack the newer methods.
-    pub(crate) async fn require_format(&self, needed: u32) -> Result<(), Error> {
-        if self.0.format.load(Ordering::Relaxed) >= needed {
-            return Ok(());
-        }
-        let status = self.unary(Effect::Read, v1::StatusRequest {}, |node, request| async move {
-            let status = node.cluster().status(request).await?;
-            // A node that is starting may not know the format yet.
-            if status.get_ref().ready || status.get_ref().format >= needed {
-                Ok(status)
-            } else {
-                Err(Status::unavailable("the node is not ready"))
-            }
-        });
-        let used = status.await?.format.max(1);
-        self.0.format.fetch_max(used, Ordering::Relaxed);
-        if used >= needed {
-            return Ok(());
-        }
-        let message = format!(
-            "the cluster's format is {used}, and this needs {needed}: upgrade all nodes, then run \
-             `weir upgrade finish`"
-        );
-        Err(Error::Refused(Detail::because("FORMAT_TOO_OLD", message)))
     }
 
     /// Returns whether the current node reports itself ready.

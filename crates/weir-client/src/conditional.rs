@@ -3,7 +3,6 @@
 use weir_proto::v1;
 
 use crate::call::{Route, method};
-use crate::cluster::FORMAT_CONDITIONS;
 use crate::error::Effect;
 use crate::{Append, Client, Detail, EntryId, Error, IdChoice};
 
@@ -58,14 +57,7 @@ impl Client {
     /// [`Error::Unknown`]: the entry may have been appended. Its metadata has the `producer` and the `request_id` with which
     /// [`Client::append_once`] repeats it. After any other error it was not appended.
     pub async fn append(&self, append: Append) -> Result<EntryId, Error> {
-        if append.id == IdChoice::Auto {
-            match self.own_producer().append(append.clone()).await {
-                // The cluster's format has no request ids, so the entry is sent once without one.
-                Err(Error::Refused(detail)) if detail.reason == "FORMAT_TOO_OLD" => {}
-                appended => return appended,
-            }
-        }
-        self.append_alone(append, Conditions::default()).await
+        self.append_if(append, Conditions::default()).await
     }
 
     /// Appends an entry once, however often the request is repeated. The client therefore repeats it
@@ -88,7 +80,6 @@ impl Client {
     /// # Errors
     ///
     /// [`Error::Refused`] with the reason `LAST_ID_DIFFERS` has the actual `last_id` in its metadata.
-    /// `FORMAT_TOO_OLD`: nodes of this cluster would ignore the conditions, so nothing was sent.
     pub async fn append_if(
         &self,
         append: Append,
@@ -97,7 +88,6 @@ impl Client {
         if conditions.request.is_none() && append.id == IdChoice::Auto {
             return self.own_producer().queue(append, conditions.last_id).await;
         }
-        self.require_format(FORMAT_CONDITIONS).await?;
         self.append_alone(append, conditions).await
     }
 

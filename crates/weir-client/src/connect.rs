@@ -304,14 +304,13 @@ impl Client {
         Ok(client)
     }
 
-    /// The id of the cluster that has answered last; `None` before the first answer, and with nodes of
-    /// version 0.4.0 or older.
+    /// The id of the cluster that has answered last; `None` before the first answer.
     pub fn cluster_id(&self) -> Option<String> {
         Some(self.0.clusters.lock().last.as_ref()?.to_str().ok()?.to_owned())
     }
 
     /// Lets only the cluster with this id serve the later calls of this client and its clones, even
-    /// if that cluster is fenced. Nodes of version 0.4.0 or older ignore this.
+    /// if that cluster is fenced.
     ///
     /// By default a client uses any cluster at its addresses that is not fenced, and logs a warning
     /// through `tracing` when it changes from one to another.

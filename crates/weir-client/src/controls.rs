@@ -47,7 +47,7 @@ pub struct Holds {
     /// The first entry that is pending or blocked. Only [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) sets it,
     /// and only while entries are blocked.
     pub oldest_unacknowledged_id: Option<EntryId>,
-    /// Whether [`Controls::pending_max`] allows no further entry. `None` without it, and before format 14.
+    /// Whether [`Controls::pending_max`] allows no further entry. `None` without it.
     pub pending_full: Option<bool>,
     /// Whether the group has no consumer, or has entries that none has asked for in 5 s. Only
     /// [`ConsumerGroup::holds`](crate::ConsumerGroup::holds) tells.

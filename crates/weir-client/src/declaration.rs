@@ -8,7 +8,7 @@ use weir_proto::v1;
 use crate::call::method;
 use crate::groups::about;
 use crate::policy::ms;
-use crate::{ConsumerGroup, Error, IntoBytes, Policy, Position};
+use crate::{ConsumerGroup, Error, IntoBytes, Position};
 
 /// Some options of a group, for [`ConsumerGroup::declare`]. A limit of 0 or an empty name clears its option.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -145,35 +145,12 @@ impl ConsumerGroup {
     /// If an option is invalid, or the user may not make a change that is needed.
     pub async fn declare(&self, declaration: Declaration) -> Result<Declared, Error> {
         let Declaration { options, policy, position: start, keep_finished } = declaration;
-        let patch = Some(v1::PolicyPatch { options, policy: Some(policy.clone()) });
+        let patch = Some(v1::PolicyPatch { options, policy: Some(policy) });
         let position = start.map(Into::into);
         let keep_finished_ms = keep_finished.map(ms);
         let message = about!(self, DeclareGroupRequest { patch, position, keep_finished_ms });
-        match self.checked().await?.idempotent(message, method!(groups, declare_group)).await {
-            Ok(response) => Ok(Declared { warnings: response.warnings }),
-            Err(Error::Unexpected(detail)) if detail.reason == "NO_SUCH_METHOD" => {
-                self.create_if_missing(policy, start.unwrap_or(Position::Start)).await?;
-                let warning =
-                    "the node is too old for `declare`, which only creates a missing group";
-                Ok(Declared { warnings: vec![warning.to_owned()] })
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    async fn create_if_missing(&self, stated: v1::Policy, start: Position) -> Result<(), Error> {
-        let has_ack_wait = stated.ack_wait_ms.is_some();
-        let mut policy = Policy::from(stated);
-        if !has_ack_wait {
-            policy.ack_wait = Policy::default().ack_wait;
-        }
-        if let Some((_, stream)) = policy.dead_letter.as_mut().filter(|it| it.1.is_empty()) {
-            *stream = self.usual_dead_letter_stream();
-        }
-        match self.create(policy, start).await {
-            Err(Error::Exists(_)) => Ok(()),
-            outcome => outcome,
-        }
+        let response = self.client.idempotent(message, method!(groups, declare_group)).await?;
+        Ok(Declared { warnings: response.warnings })
     }
 
     /// `{STREAM}:dead`, or `STREAM:dead` if the stream has a tag in braces: a key in the stream's slot.

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use weir_proto::v1;
 
 use crate::call::method;
-use crate::cluster::FORMAT_QUEUES;
 use crate::error::Effect;
 use crate::policy::ms;
 use crate::{Client, Error, IntoBytes, Retention, pages};
@@ -50,7 +49,6 @@ impl Client {
     ///
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn set_defaults(&self, defaults: Defaults) -> Result<(), Error> {
-        self.require_format(FORMAT_QUEUES).await?;
         let message = v1::SetDefaultsRequest { defaults: Some(defaults.into()) };
         self.idempotent(message, method!(streams, set_defaults)).await.map(drop)
     }
@@ -62,7 +60,6 @@ impl Client {
     ///
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn delete_defaults(&self, prefix: impl IntoBytes) -> Result<bool, Error> {
-        self.require_format(FORMAT_QUEUES).await?;
         let prefix_bytes = prefix.into_bytes();
         let message = v1::DeleteDefaultsRequest { prefix_bytes, ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, delete_defaults)).await?.existed)
@@ -74,7 +71,6 @@ impl Client {
     ///
     /// If no node answers, or the user may not list them.
     pub async fn defaults(&self) -> Result<Vec<Defaults>, Error> {
-        self.require_format(FORMAT_QUEUES).await?;
         let message = v1::ListDefaultsRequest {};
         let list = self.unary(Effect::Read, message, method!(streams, list_defaults)).await?;
         Ok(list.defaults.into_iter().map(Defaults::from).collect())

@@ -37,7 +37,7 @@ pub enum Verdict {
     Release,
     /// The entry moves to the dead-letter stream, with this reason.
     DeadLetter(String),
-    /// The entry is retried, and a reason is recorded. A cluster before format 13 drops the reason.
+    /// The entry is retried, and a reason is recorded.
     RetryBecause {
         /// Why the delivery failed. It is listed with the pending entry, and the last reason goes into
         /// the dead letter.
@@ -45,7 +45,7 @@ pub enum Verdict {
         /// The delay before the next delivery; `None` uses the policy's backoff.
         delay: Option<Duration>,
     },
-    /// As [`Verdict::RetryAfter`], but this delivery doesn't count. A cluster before format 13 refuses it.
+    /// As [`Verdict::RetryAfter`], but this delivery doesn't count.
     ReleaseAfter(Duration),
     /// As [`Verdict::Ack`]. A group that keeps outcomes keeps the result, unless it is larger than 8 KiB.
     AckWith(JobResult),
@@ -78,7 +78,7 @@ pub(crate) struct Receipt {
     /// The credit that the entry uses.
     pub(crate) bytes: u64,
     pub(crate) ack_wait: Option<Duration>,
-    /// The group's rules for retries. `None` from an older node, and for a group without a policy.
+    /// The group's rules for retries. `None` for a group without a policy.
     pub(crate) retry_rules: Option<v1::RetryRules>,
     /// Whether the application has received the delivery.
     pub(crate) is_seen: bool,

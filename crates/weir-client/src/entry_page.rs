@@ -18,7 +18,7 @@ pub struct EntryPage {
     /// The number of entries that the node has examined since the last page.
     pub examined_count: u64,
     /// Set if trims or retention have removed entries that the read had yet to return: the greatest id
-    /// that they have removed. Clusters report this from format 15 on.
+    /// that they have removed.
     pub trimmed_id: Option<EntryId>,
     /// For a follower: it has received all matches up to this id, so a later one can begin after it.
     pub position: Option<EntryId>,
@@ -38,25 +38,8 @@ pub(crate) struct Selection {
 }
 
 impl EntryPage {
-    /// `has_new_options` says whether the request has an option beside `selection` that nodes before 0.7.0 ignore.
-    pub(crate) fn new(
-        response: v1::RangeResponse,
-        selection: &Selection,
-        has_new_options: bool,
-    ) -> Result<Self, Error> {
-        let too_old = |reason: &str, message| {
-            Err(Error::Refused(Detail { reason: reason.to_owned(), ..Detail::new(message) }))
-        };
-        if !selection.containing.is_empty() && response.examined.is_none() {
-            return too_old("NO_FILTERS", "the node is too old for filters");
-        }
-        if (has_new_options || !selection.having.is_empty()) && !response.knows_options {
-            return too_old(
-                "UNKNOWN_OPTION",
-                "an option of this read needs nodes of version 0.7.0",
-            );
-        }
-        Ok(Self {
+    pub(crate) fn new(response: v1::RangeResponse) -> Self {
+        Self {
             examined_count: response.examined.map_or(response.entries.len() as u64, |it| it.count),
             entries: response.entries.into_iter().map(Entry::from).collect(),
             trimmed_id: response.trimmed_id.map(EntryId::from),
@@ -65,7 +48,7 @@ impl EntryPage {
                 .position_lost
                 .map(|it| EntryId::from(it.last_id.unwrap_or_default())),
             is_caught_up: false,
-        })
+        }
     }
 
     pub(crate) fn check_position(&self) -> Result<(), Error> {
@@ -111,24 +94,4 @@ pub(crate) fn entries(
         stream::iter(page.entries).map(Ok)
     };
     pages.map_ok(entries_of).try_flatten().boxed()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// An older node ignores what it doesn't know, and would return every entry as a match.
-    #[test]
-    fn a_read_fails_at_a_node_that_does_not_confirm_its_options() {
-        let reason = |containing: &str, having: &str| {
-            let selection = Selection { containing: containing.into(), having: having.into() };
-            match EntryPage::new(v1::RangeResponse::default(), &selection, false) {
-                Err(Error::Refused(detail)) => Some(detail.reason),
-                _ => None,
-            }
-        };
-        assert_eq!(reason("order=4711", "").as_deref(), Some("NO_FILTERS"));
-        assert_eq!(reason("", "order=4711").as_deref(), Some("UNKNOWN_OPTION"));
-        assert_eq!(reason("", ""), None);
-    }
 }

@@ -61,7 +61,11 @@ fn file(name: &str) -> Result<Option<String>, Error> {
     let Some(path) = variable(name) else { return Ok(None) };
     let bytes = std::fs::read(&path)
         .map_err(|why| invalid(format!("{name} names {path}, which cannot be read: {why}")))?;
-    Ok(Some(encoding_rs::UTF_8.decode(&bytes).0.into_owned()))
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    if is_malformed || text.contains('\0') {
+        return Err(invalid(format!("{name} names {path}, which is not text: save it as UTF-8")));
+    }
+    Ok(Some(text.into_owned()))
 }
 
 fn password() -> Result<Option<String>, Error> {

@@ -6,7 +6,7 @@ use weir_proto::v1;
 pub use weir_proto::v1::{NodeVacuum, VacuumResponse as VacuumProgress, VacuumStage};
 
 use crate::call::method;
-use crate::cluster::FORMAT_PROTECTION;
+use crate::format;
 use crate::{Client, Detail, EntryId, Error, IntoBytes};
 
 /// What [`Client::erase`] removes from one stream. It needs ids, or at least one other condition.
@@ -98,7 +98,7 @@ impl Client {
                 "an empty list of ids, text or field would match every entry",
             )));
         }
-        self.require_format(FORMAT_PROTECTION).await?;
+        self.require_format(format::NEWEST).await?;
         let mut erased = Erased::default();
         loop {
             let step = self.idempotent(request.clone(), method!(streams, erase)).await?;
@@ -121,7 +121,7 @@ impl Client {
     ///
     /// The upgrade to this version is not finished, or the call fails.
     pub async fn vacuum(&self, id: u64) -> Result<VacuumProgress, Error> {
-        self.require_format(FORMAT_PROTECTION).await?;
+        self.require_format(format::NEWEST).await?;
         self.idempotent(v1::VacuumRequest { id }, method!(cluster, vacuum)).await
     }
 }

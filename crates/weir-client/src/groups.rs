@@ -1,25 +1,19 @@
 //! `ConsumerGroup`: creating, inspecting and repairing one group.
 
-use std::future::ready;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryStreamExt};
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
-use crate::cluster::{
-    FORMAT_ALL_GROUPS, FORMAT_GROUPS, FORMAT_JOBS, FORMAT_PROTECTION, FORMAT_QUEUES, FORMAT_QUOTAS,
-};
 use crate::error::{Detail, Effect};
+use crate::format;
 use crate::policy::ms;
 use crate::shared_reads::{Read, ReadResult};
-use crate::{
-    Client, Controls, EntryId, Error, Holds, IntoBytes, JobOptions, Pause, Policy, Position,
-    Quotas, limits, pages,
-};
+use crate::{Client, EntryId, Error, Holds, IntoBytes, Pause, Policy, Position, limits, pages};
 
 /// A handle to a consumer group, from [`Client::group`]. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -61,7 +55,7 @@ pub struct GroupStatus {
     /// The length of the dead-letter stream, which other groups may share.
     pub dead_letters_count: u64,
     /// The entries of the dead-letter stream that this group has given up. `None` while the node is still counting a long
-    /// stream, and from nodes before version 0.8.0.
+    /// stream.
     pub own_dead_letters_count: Option<u64>,
     /// The dead-letter key has another type or is being restored. Entries to give up stay pending.
     pub dead_letter_blocked: bool,
@@ -112,7 +106,6 @@ impl Client {
             let stream_bytes = stream.clone();
             let message = v1::ListGroupsRequest { stream_bytes, page_token, ..Default::default() };
             async move {
-                client.require_format(FORMAT_GROUPS).await?;
                 let page =
                     client.unary(Effect::Read, message, method!(groups, list_groups)).await?;
                 Ok((page.groups, page.next_page_token))
@@ -123,17 +116,6 @@ impl Client {
     /// Lists the groups of all streams, each with its stream, ordered by stream and name.
     pub fn all_groups(&self) -> BoxStream<'static, Result<(Bytes, GroupStatus), Error>> {
         let client = self.clone();
-        let list = async move {
-            match client.require_format(FORMAT_ALL_GROUPS).await {
-                Ok(()) => Ok(client.all_groups_by_page()),
-                Err(Error::Refused(_)) => Ok(client.all_groups_by_stream()),
-                Err(error) => Err(error),
-            }
-        };
-        stream::once(list).try_flatten().boxed()
-    }
-
-    fn all_groups_by_page(self) -> BoxStream<'static, Result<(Bytes, GroupStatus), Error>> {
         let with_stream = |group: v1::Group| {
             (
                 pages::name(group.stream.clone(), group.stream_bytes.clone()),
@@ -141,7 +123,7 @@ impl Client {
             )
         };
         pages::items(move |page_token| {
-            let client = self.clone();
+            let client = client.clone();
             let message =
                 v1::ListGroupsRequest { all_streams: true, page_token, ..Default::default() };
             async move {
@@ -151,19 +133,6 @@ impl Client {
                 Ok((groups, page.next_page_token))
             }
         })
-    }
-
-    /// Lists all groups stream by stream. This is the fallback for older nodes, which cannot list the groups of
-    /// all streams at once.
-    fn all_groups_by_stream(self) -> BoxStream<'static, Result<(Bytes, GroupStatus), Error>> {
-        // A request can't name the stream with the empty key, which Redis clients can create.
-        let streams =
-            self.streams("").try_filter(|it| ready(it.groups_count > 0 && !it.stream.is_empty()));
-        let groups_of =
-            move |stream: Bytes| self.groups(stream.clone()).map_ok(move |it| (stream.clone(), it));
-        let groups = streams.map_ok(move |it| groups_of(it.stream)).try_flatten();
-        // A stream may be deleted after it was listed.
-        groups.filter(|group| ready(!matches!(group, Err(Error::NotFound(_))))).boxed()
     }
 }
 
@@ -208,7 +177,7 @@ impl ConsumerGroup {
         if let Some(ReadResult::GetGroup(group)) = shared.await? {
             return Ok(group.into());
         }
-        let client = self.checked().await?;
+        let client = &self.client;
         client.unary(Effect::Read, message, method!(groups, get_group)).await.map(Into::into)
     }
 
@@ -218,7 +187,7 @@ impl ConsumerGroup {
     ///
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn seek(&self, position: Position) -> Result<(), Error> {
-        let client = self.checked().await?;
+        let client = &self.client;
         let position = Some(position.into());
         let message = about!(self, SeekGroupRequest { position });
         client.unary(Effect::Write, message, method!(groups, seek_group)).await.map(drop)
@@ -231,7 +200,6 @@ impl ConsumerGroup {
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn pause(&self, pause: Pause) -> Result<(), Error> {
-        self.client.require_format(FORMAT_QUEUES).await?;
         let duration_ms = match pause {
             Pause::For(duration) => Some(ms(duration)),
             Pause::UntilResumed => None,
@@ -246,7 +214,6 @@ impl ConsumerGroup {
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn resume(&self) -> Result<(), Error> {
-        self.client.require_format(FORMAT_QUEUES).await?;
         let message = about!(self, ResumeGroupRequest {});
         self.client.idempotent(message, method!(groups, resume_group)).await.map(drop)
     }
@@ -258,7 +225,6 @@ impl ConsumerGroup {
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn holds(&self, keys_max: u32) -> Result<Holds, Error> {
-        self.client.require_format(FORMAT_QUEUES).await?;
         let message = about!(self, GetHoldsRequest { keys_max });
         self.client.unary(Effect::Read, message, method!(groups, get_holds)).await.map(Into::into)
     }
@@ -269,7 +235,7 @@ impl ConsumerGroup {
     ///
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn delete(&self) -> Result<bool, Error> {
-        let client = self.checked().await?;
+        let client = &self.client;
         let message = about!(self, DeleteGroupRequest {});
         Ok(client.unary(Effect::Write, message, method!(groups, delete_group)).await?.existed)
     }
@@ -288,7 +254,7 @@ impl ConsumerGroup {
             let consumer = consumer.clone().unwrap_or_default();
             let message = about!(group, ListPendingRequest { consumer, idle_ms_min, page_token });
             async move {
-                let client = group.checked().await?;
+                let client = &group.client;
                 let page =
                     client.unary(Effect::Read, message, method!(groups, list_pending)).await?;
                 Ok((page.entries, page.next_page_token))
@@ -302,7 +268,7 @@ impl ConsumerGroup {
     ///
     /// Many ids take several requests. Those before an error have taken effect.
     pub async fn requeue(&self, ids: &[EntryId]) -> Result<u64, Error> {
-        let client = self.checked().await?;
+        let client = &self.client;
         let mut requeued = 0;
         for ids in ids.chunks(limits::REQUEST_ITEMS) {
             let ids = ids.iter().copied().map(Into::into).collect();
@@ -326,12 +292,7 @@ impl ConsumerGroup {
     ) -> Result<u64, Error> {
         let cancelled = Some(v1::CancelledRuns { consumer, idle_ms: ms(idle) });
         let message = about!(self, RequeueRequest { cancelled });
-        Ok(self
-            .checked()
-            .await?
-            .unary(Effect::Write, message, method!(groups, requeue))
-            .await?
-            .freed)
+        Ok(self.client.unary(Effect::Write, message, method!(groups, requeue)).await?.freed)
     }
 
     /// Makes dead letters pending again, by their own ids or by those of their jobs. `add_missing` appends
@@ -370,36 +331,16 @@ impl ConsumerGroup {
     }
 
     async fn redrive_step(&self, message: v1::RedriveRequest) -> Result<(Redriven, Bytes), Error> {
-        let step =
-            self.checked().await?.unary(Effect::Write, message, method!(groups, redrive)).await?;
+        let step = self.client.unary(Effect::Write, message, method!(groups, redrive)).await?;
         Ok((Redriven { redriven: step.redriven, kept: step.kept }, step.next_page_token))
     }
 
-    /// Returns the client after checking that the cluster is new enough to have the service `Groups`.
-    pub(crate) async fn checked(&self) -> Result<&Client, Error> {
-        self.client.require_format(FORMAT_GROUPS).await?;
-        Ok(&self.client)
-    }
-
-    /// Returns the client after checking that the cluster's format supports groups and every option of
-    /// `policy`. Older nodes would ignore newer options.
+    /// Returns the client after checking that the cluster's format has every option of `policy`.
     async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
         if policy.is_some_and(|policy| policy.no_protect == Some(true)) {
-            self.client.require_format(FORMAT_PROTECTION).await?;
+            self.client.require_format(format::NEWEST).await?;
         }
-        let job_options = policy.and_then(|policy| policy.job_options.as_ref());
-        if job_options.is_some_and(|options| *options != JobOptions::default()) {
-            self.client.require_format(FORMAT_JOBS).await?;
-        }
-        let quotas = policy.and_then(|policy| policy.quotas.as_ref());
-        if quotas.is_some_and(|quotas| *quotas != Quotas::default()) {
-            self.client.require_format(FORMAT_QUOTAS).await?;
-        }
-        let controls = policy.and_then(|policy| policy.controls.as_ref());
-        if controls.is_some_and(|controls| *controls != Controls::default()) {
-            self.client.require_format(FORMAT_QUEUES).await?;
-        }
-        self.checked().await
+        Ok(&self.client)
     }
 }
 

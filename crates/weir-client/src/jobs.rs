@@ -3,7 +3,6 @@
 use weir_proto::v1;
 
 use crate::call::{Route, method};
-use crate::cluster::FORMAT_JOBS;
 use crate::error::Effect;
 use crate::groups::about;
 use crate::shared_reads::{Read, ReadResult};
@@ -36,7 +35,6 @@ impl ConsumerGroup {
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn cancel(&self, id: EntryId, reason: impl Into<String>) -> Result<JobState, Error> {
-        self.client.require_format(FORMAT_JOBS).await?;
         let id = Some(id.into());
         let reason = reason.into();
         let message = about!(self, CancelJobRequest { id, reason });
@@ -51,7 +49,6 @@ impl ConsumerGroup {
 
     /// Reads the states of jobs. The reply may omit the last ids, but never the first.
     pub(crate) async fn read_jobs(&self, ids: Vec<v1::EntryId>) -> Result<Vec<v1::Job>, Error> {
-        self.client.require_format(FORMAT_JOBS).await?;
         let message = about!(self, GetJobsRequest { ids });
         let jobs = self
             .client

@@ -24,6 +24,7 @@ mod entry_page;
 mod environment;
 mod erase;
 mod error;
+mod format;
 mod gate;
 mod groups;
 mod heartbeat;

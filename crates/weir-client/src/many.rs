@@ -102,6 +102,9 @@ impl Appender {
             if !self.has_work().await {
                 return;
             }
+            if let Err(error) = self.client.check_cluster().await {
+                return self.fail(error).await;
+            }
             if was_idle {
                 // The timeout counts from the first unanswered append: the producer may have been
                 // idle for long.

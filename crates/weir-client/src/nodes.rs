@@ -5,12 +5,8 @@ use weir_proto::v1;
 pub use weir_proto::v1::{CheckNodeResponse as NodeCheck, NodeState, Placement, Standby};
 
 use crate::call::method;
-use crate::cluster::FORMAT_OPERATIONS;
 use crate::error::Effect;
 use crate::{Client, Error, Node};
-
-/// The first format with standbys, and with a zone for leaders.
-const FORMAT_STANDBYS: u32 = 13;
 
 impl Client {
     /// Checks that a new node and the members reach each other, and changes nothing.
@@ -29,7 +25,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the change, or the call fails.
     pub async fn add_node(&self, node: Node, replaces: Option<u64>) -> Result<(), Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         self.idempotent(
             v1::AddNodeRequest { node: Some(node), replaces_node_id: replaces },
             method!(cluster, add_node),
@@ -43,7 +38,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the change, or the call fails.
     pub async fn remove_node(&self, node_id: u64) -> Result<(), Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         self.idempotent(v1::RemoveNodeRequest { node_id }, method!(cluster, remove_node))
             .await
             .map(drop)
@@ -54,7 +48,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the change, or the call fails.
     pub async fn set_drained(&self, node_id: u64, drained: bool) -> Result<(), Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         self.idempotent(
             v1::DrainNodeRequest { node_id, undo: !drained },
             method!(cluster, drain_node),
@@ -68,7 +61,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the change, or the call fails.
     pub async fn set_replicas(&self, replicas: u32) -> Result<(), Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         self.idempotent(v1::SetReplicasRequest { replicas }, method!(cluster, set_replicas))
             .await
             .map(drop)
@@ -79,7 +71,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the change, or the call fails.
     pub async fn add_standby(&self, node: Node) -> Result<(), Error> {
-        self.require_format(FORMAT_STANDBYS).await?;
         let request = v1::AddStandbyRequest { node: Some(node) };
         self.idempotent(request, method!(cluster, add_standby)).await.map(drop)
     }
@@ -89,7 +80,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the change, or the call fails.
     pub async fn switch_voters(&self, node_ids: Vec<u64>) -> Result<(), Error> {
-        self.require_format(FORMAT_STANDBYS).await?;
         let request = v1::SwitchVotersRequest { node_ids };
         self.idempotent(request, method!(cluster, switch_voters)).await.map(drop)
     }
@@ -109,7 +99,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the change, or the call fails.
     pub async fn set_leader_zone(&self, zone: Option<String>) -> Result<(), Error> {
-        self.require_format(FORMAT_STANDBYS).await?;
         let request = v1::SetLeaderZoneRequest { zone };
         self.idempotent(request, method!(cluster, set_leader_zone)).await.map(drop)
     }

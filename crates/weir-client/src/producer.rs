@@ -8,7 +8,6 @@ mod queue;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -17,7 +16,6 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-use crate::cluster::FORMAT_CONDITIONS;
 use crate::connect::Leader;
 use crate::{Client, Error};
 use attempt::{Attempted, CallKind, attempt};
@@ -28,9 +26,6 @@ use queue::{BATCH_APPENDS, Queue, Waiting};
 /// The most batches under way. Each has a call of its own.
 const BATCHES_MAX: usize = 32;
 
-/// From this format on, an append can name an unanswered one that it follows.
-const FORMAT_FOLLOWING: u32 = 16;
-
 /// For how long after a success the next batch uses a call that stays open.
 const LINGER: Duration = Duration::from_millis(100);
 
@@ -39,9 +34,9 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// No node answers, or with the reason `FORMAT_TOO_OLD`: the cluster would ignore request ids.
+    /// No node answers, or with the reason `FORMAT_TOO_OLD`: the cluster is too old for this client.
     pub async fn producer(&self) -> Result<Producer, Error> {
-        self.require_format(FORMAT_CONDITIONS).await?;
+        self.check_cluster().await?;
         Ok(self.start_producer())
     }
 
@@ -58,7 +53,7 @@ impl Client {
     }
 }
 
-/// Waits for the first appends, and checks that the cluster's format has request ids. If the check fails, those
+/// Waits for the first appends, and checks the cluster. If the check fails, those
 /// appends get its error, and the next ones repeat it.
 async fn first_appends(
     client: &Client,
@@ -66,7 +61,7 @@ async fn first_appends(
 ) -> Vec<Waiting> {
     let mut arrived = Vec::new();
     while appends.recv_many(&mut arrived, usize::MAX).await > 0
-        && let Err(error) = client.require_format(FORMAT_CONDITIONS).await
+        && let Err(error) = client.check_cluster().await
     {
         arrived.drain(..).for_each(|it| it.answer(Err(error.clone())));
     }
@@ -82,9 +77,7 @@ async fn run(client: Client, mut appends: mpsc::UnboundedReceiver<Waiting>) {
     let mut arrived = first_appends(&client, &mut appends).await;
     loop {
         arrived.drain(..).for_each(|it| queue.push(it));
-        if client.0.format.load(Ordering::Relaxed) >= FORMAT_FOLLOWING {
-            queue.unblock_streams();
-        }
+        queue.unblock_streams();
         while attempts.len() < BATCHES_MAX
             && let Some(batch) = queue.next_batch()
         {

@@ -233,6 +233,7 @@ impl RangeReader {
             return Ok(None);
         }
         let client = self.client.clone();
+        client.check_cluster().await?;
         let response = if self.call.is_some() {
             self.next_response(Retries::new(&client)).await?
         } else {
@@ -247,7 +248,7 @@ impl RangeReader {
         };
         let Some(response) = response else { return Ok(None) };
         self.range = self.range.take().and_then(|range| range.after(&response));
-        let page = EntryPage::new(response, &self.selection, self.ends_at_last)?;
+        let page = EntryPage::new(response);
         if self.fails_at_gaps {
             page.check_trimmed()?;
             page.check_position()?;

@@ -8,7 +8,6 @@ use weir_proto::v1;
 use weir_proto::v1::schedule_request::Due;
 
 use crate::call::{Route, method};
-use crate::cluster::{FORMAT_NO_OVERLAP, FORMAT_QUEUES, FORMAT_QUOTAS};
 use crate::entry::{field_messages, fields_of};
 use crate::error::Effect;
 use crate::policy::{ms, since_epoch};
@@ -171,17 +170,17 @@ impl Client {
             }
             Naming::Given(name) | Naming::Replacing(name) => name,
         };
-        let (due, format) = match schedule.timing {
+        let due = match schedule.timing {
             Timing::Once(_) if schedule.no_overlap => {
                 return Err(Error::Invalid(Detail::new(
                     "`no_overlap` needs an entry that repeats",
                 )));
             }
             Timing::Repeating(repeat) if schedule.no_overlap => {
-                (Due::Repeat(v1::Repeat { no_overlap: true, ..repeat.into() }), FORMAT_NO_OVERLAP)
+                Due::Repeat(v1::Repeat { no_overlap: true, ..repeat.into() })
             }
-            Timing::Once(when) => (when.into(), FORMAT_QUEUES),
-            Timing::Repeating(repeat) => (Due::Repeat(repeat.into()), FORMAT_QUOTAS),
+            Timing::Once(when) => when.into(),
+            Timing::Repeating(repeat) => Due::Repeat(repeat.into()),
         };
         let route = Route::LeaderOf(schedule.stream.clone());
         let message = v1::ScheduleRequest {
@@ -192,7 +191,6 @@ impl Client {
             replace,
             ..Default::default()
         };
-        self.require_format(format).await?;
         let response = if is_repeatable {
             self.idempotent_on(route, message, method!(streams, schedule)).await
         } else {
@@ -219,7 +217,6 @@ impl Client {
         stream: impl IntoBytes,
         name: impl IntoBytes,
     ) -> Result<bool, Error> {
-        self.require_format(FORMAT_QUEUES).await?;
         let stream_bytes = stream.into_bytes();
         let name_bytes = name.into_bytes();
         let message = v1::UnscheduleRequest { stream_bytes, name_bytes, ..Default::default() };
@@ -260,7 +257,6 @@ impl Client {
         &self,
         message: v1::ListScheduledRequest,
     ) -> Result<v1::ListScheduledResponse, Error> {
-        self.require_format(FORMAT_QUEUES).await?;
         self.unary(Effect::Read, message, method!(streams, list_scheduled)).await
     }
 }

@@ -7,9 +7,6 @@ pub use weir_proto::v1::{ShardSlots, Split};
 use crate::call::method;
 use crate::{Client, Error};
 
-/// The format that a split needs.
-const FORMAT_SPLITS: u32 = 7;
-
 impl Client {
     /// Begins to split a shard, and returns the id of the new shard, which gets the slots from
     /// `slot` to the shard's last. May be repeated safely.
@@ -17,7 +14,6 @@ impl Client {
     /// # Errors
     /// The cluster refuses the split, or the call fails.
     pub async fn split_shard(&self, shard: u32, slot: u32) -> Result<u32, Error> {
-        self.require_format(FORMAT_SPLITS).await?;
         let request = v1::SplitShardRequest { shard, slot };
         Ok(self.idempotent(request, method!(cluster, split_shard)).await?.new_shard)
     }
@@ -27,7 +23,6 @@ impl Client {
     /// # Errors
     /// The shard has been cut already, or the call fails.
     pub async fn cancel_split(&self) -> Result<(), Error> {
-        self.require_format(FORMAT_SPLITS).await?;
         self.idempotent(v1::CancelSplitRequest {}, method!(cluster, cancel_split)).await.map(drop)
     }
 }

@@ -4,11 +4,10 @@
 //! call, with the usual retries.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use weir_proto::v1;
 pub(crate) use weir_proto::v1::read::Read;
 pub(crate) use weir_proto::v1::read_result::Result as ReadResult;
@@ -21,9 +20,6 @@ use crate::{Client, Error, limits};
 /// With so many calls under way, further reads gather. With only one, a shard without a leader would hold up all others.
 const CALLS_MAX: usize = 4;
 
-/// For how long all reads go alone after a node has lacked the method.
-const ALONE_FOR: Duration = Duration::from_secs(60);
-
 #[derive(Default)]
 pub(crate) struct SharedReads(Mutex<Queue>);
 
@@ -32,7 +28,6 @@ struct Queue {
     waiting: ByLeader<Waiting>,
     /// The tasks that make calls. The last one ends only when no read waits.
     senders_count: usize,
-    alone_until: Option<Instant>,
 }
 
 struct Waiting {
@@ -55,13 +50,11 @@ impl Client {
         stream: &[u8],
         read: Read,
     ) -> Result<Option<ReadResult>, Error> {
+        self.check_cluster().await?;
         let leader = self.leader_of(stream);
         let (answer, answered) = oneshot::channel();
         let needs_sender = {
             let mut queue = self.0.shared_reads.0.lock();
-            if queue.alone_until.is_some_and(|until| Instant::now() < until) {
-                return Ok(None);
-            }
             queue.waiting.push(leader, Waiting { read, answer });
             let needs_sender = queue.senders_count < CALLS_MAX;
             queue.senders_count += usize::from(needs_sender);
@@ -108,9 +101,6 @@ impl Sender {
                 let v1::ReadManyResponse { results, leaders } = response.into_inner();
                 client.note_leaders(&leaders);
                 return Some(results);
-            }
-            Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => {
-                client.0.shared_reads.0.lock().alone_until = Some(Instant::now() + ALONE_FOR);
             }
             Ok(Err(status)) => {
                 if let NextStep::Retry { leader, .. } = next_step(&status, Effect::Read) {

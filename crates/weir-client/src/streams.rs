@@ -8,7 +8,6 @@ use futures::stream::BoxStream;
 use weir_proto::v1;
 
 use crate::call::method;
-use crate::cluster::{FORMAT_APPLICATIONS, FORMAT_CONDITIONS, FORMAT_GROUPS};
 use crate::error::Effect;
 use crate::policy::ms;
 use crate::shared_reads::{Read, ReadResult};
@@ -41,7 +40,7 @@ pub struct StreamStatus {
     pub groups_count: u64,
     /// The limits beyond which old entries are removed.
     pub retention: Retention,
-    /// The shard that owns the stream; `None` from an older node.
+    /// The shard that owns the stream.
     pub shard: Option<u32>,
 }
 
@@ -84,7 +83,6 @@ impl Client {
             let prefix_bytes = prefix.clone();
             let message = v1::ListStreamsRequest { prefix_bytes, page_token, ..Default::default() };
             async move {
-                client.require_format(FORMAT_GROUPS).await?;
                 let page =
                     client.unary(Effect::Read, message, method!(streams, list_streams)).await?;
                 Ok((page.streams, page.next_page_token))
@@ -102,7 +100,6 @@ impl Client {
         stream: impl IntoBytes,
         changes: Retention,
     ) -> Result<(), Error> {
-        self.require_format(FORMAT_GROUPS).await?;
         let message = v1::SetRetentionRequest {
             stream_bytes: stream.into_bytes(),
             retention: Some(changes.into()),
@@ -117,7 +114,6 @@ impl Client {
     ///
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn trim(&self, stream: impl IntoBytes, trim: Trim) -> Result<u64, Error> {
-        self.require_format(FORMAT_CONDITIONS).await?;
         let stream_bytes = stream.into_bytes();
         let trim = Some(trim.into());
         let message = v1::TrimStreamRequest { stream_bytes, trim, ..Default::default() };
@@ -128,7 +124,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Fails at a node before version 0.7.0.
+    /// If no node answers.
     pub async fn count(
         &self,
         stream: impl IntoBytes,
@@ -158,7 +154,6 @@ impl Client {
         stream: impl IntoBytes,
         ids: &[EntryId],
     ) -> Result<u64, Error> {
-        self.require_format(FORMAT_CONDITIONS).await?;
         let stream_bytes = stream.into_bytes();
         let ids = ids.iter().copied().map(Into::into).collect();
         let message = v1::DeleteEntriesRequest { stream_bytes, ids, ..Default::default() };
@@ -171,7 +166,6 @@ impl Client {
     ///
     /// [`Error::NotFound`]: the stream does not exist yet. [`Error::Unknown`]: the change may have happened.
     pub async fn expire_stream(&self, stream: impl IntoBytes, ttl: Duration) -> Result<(), Error> {
-        self.require_format(FORMAT_APPLICATIONS).await?;
         let message = v1::ExpireStreamRequest {
             stream_bytes: stream.into_bytes(),
             ttl_ms: ms(ttl),
@@ -186,7 +180,6 @@ impl Client {
     ///
     /// [`Error::Unknown`]: the change may have happened.
     pub async fn delete_stream(&self, stream: impl IntoBytes) -> Result<bool, Error> {
-        self.require_format(FORMAT_CONDITIONS).await?;
         let message =
             v1::DeleteStreamRequest { stream_bytes: stream.into_bytes(), ..Default::default() };
         Ok(self.unary(Effect::Write, message, method!(streams, delete_stream)).await?.existed)

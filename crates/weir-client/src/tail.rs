@@ -166,7 +166,6 @@ impl TailReader {
             return Ok(None);
         }
         let follow = &mut self.follow;
-        let has_end = !follow.until.is_empty();
         let response = v1::RangeResponse {
             entries,
             trimmed_id,
@@ -175,12 +174,11 @@ impl TailReader {
             position_lost,
             end: None,
         };
-        let page =
-            EntryPage::new(response, &follow.selection, has_end || follow.reports_caught_up)?;
+        let page = EntryPage::new(response);
         if self.fails_at_gaps {
             page.check_trimmed()?;
         }
-        if has_end || self.fails_at_gaps {
+        if !follow.until.is_empty() || self.fails_at_gaps {
             page.check_position()?;
         }
         follow.after = after.map(EntryId::from).or(follow.after);

@@ -25,12 +25,16 @@ async fn in_time<T>(work: impl Future<Output = T>) -> T {
 }
 
 fn client_of(nodes: &[&FakeNode]) -> Client {
-    Client::connect(nodes.iter().map(|node| node.address.clone())).unwrap()
+    client_of_newest(&Vec::from_iter(nodes.iter().map(|node| node.address.as_str())))
+}
+
+fn client_of_newest(addresses: &[&str]) -> Client {
+    built(Client::builder(addresses.iter().copied()))
 }
 
 /// A client that takes the cluster to have every feature. Fake nodes have no status.
-fn client_of_newest(addresses: &[&str]) -> Client {
-    let client = Client::connect(addresses.iter().copied()).unwrap();
+fn built(builder: crate::Builder) -> Client {
+    let client = builder.build().unwrap();
     client.0.format.store(u32::MAX, Ordering::Relaxed);
     client
 }
@@ -40,7 +44,7 @@ const SHORT_TIMEOUT: Duration = Duration::from_millis(40);
 
 fn client_with_short_timeout(nodes: &[&FakeNode]) -> Client {
     let addresses = nodes.iter().map(|node| node.address.clone());
-    Client::builder(addresses).timeout(SHORT_TIMEOUT).build().unwrap()
+    built(Client::builder(addresses).timeout(SHORT_TIMEOUT))
 }
 
 /// Keeps a paused clock from jumping while the test waits for a socket: tokio leaves it alone for as
@@ -106,7 +110,7 @@ async fn a_client_with_one_address_connects_anew() {
     let node = FakeNode::start();
     // The pauses between these add up to more than `RECONNECT_AFTER`.
     (0..6).for_each(|_| node.script(Reply::nothing_happened("NO_LEADER")));
-    let client = Client::builder([&node.address]).timeout(STEP_MAX).build().unwrap();
+    let client = built(Client::builder([&node.address]).timeout(STEP_MAX));
     client.append(entry(1)).await.unwrap();
     assert_ne!(node.peers().first(), node.peers().last());
 }
@@ -236,7 +240,7 @@ async fn overload_is_retried_and_a_full_disk_is_an_error() {
 async fn every_call_sends_the_password() {
     let node = FakeNode::start();
     let builder = Client::builder([node.address.clone()]).password("secret");
-    let client = builder.build().unwrap();
+    let client = built(builder);
     in_time(client.append(entry(1))).await.unwrap();
     let many = client.append_many(futures::stream::iter([entry(2)]));
     in_time(many.try_collect::<Vec<_>>()).await.unwrap();

@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use weir_proto::v1;
 
 use crate::call::method;
-use crate::cluster::FORMAT_APPLICATIONS;
 use crate::error::Effect;
 use crate::policy::ms;
 use crate::{Client, Error};
@@ -64,7 +63,6 @@ impl Client {
     ///
     /// [`Error::Denied`]: the user may not do what the token would allow.
     pub async fn issue_token(&self, request: TokenRequest) -> Result<AccessToken, Error> {
-        self.require_format(FORMAT_APPLICATIONS).await?;
         let issued = self.unary(Effect::Read, request.0, method!(streams, issue_token)).await?;
         Ok(AccessToken {
             text: issued.token,
@@ -78,7 +76,6 @@ impl Client {
     ///
     /// [`Error::Unknown`]: they may still be valid. Repeat the call.
     pub async fn revoke_tokens(&self) -> Result<(), Error> {
-        self.require_format(FORMAT_APPLICATIONS).await?;
         self.unary(Effect::Write, v1::RevokeTokensRequest {}, method!(streams, revoke_tokens))
             .await
             .map(drop)

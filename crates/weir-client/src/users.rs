@@ -4,7 +4,6 @@ use weir_proto::v1;
 pub use weir_proto::v1::User;
 
 use crate::call::method;
-use crate::cluster::FORMAT_OPERATIONS;
 use crate::error::Effect;
 use crate::{Client, Error};
 
@@ -14,7 +13,6 @@ impl Client {
     /// # Errors
     /// A rule is invalid, or the call fails.
     pub async fn set_user(&self, name: impl Into<String>, rules: Vec<String>) -> Result<(), Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         self.unary(
             Effect::Write,
             v1::SetUserRequest { name: name.into(), rules },
@@ -29,7 +27,6 @@ impl Client {
     /// # Errors
     /// The call fails.
     pub async fn users(&self) -> Result<Vec<User>, Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         Ok(self
             .unary(Effect::Read, v1::ListUsersRequest {}, method!(cluster, list_users))
             .await?
@@ -41,7 +38,6 @@ impl Client {
     /// # Errors
     /// The user is `default`, or the call fails.
     pub async fn delete_user(&self, name: impl Into<String>) -> Result<bool, Error> {
-        self.require_format(FORMAT_OPERATIONS).await?;
         Ok(self
             .unary(
                 Effect::Write,

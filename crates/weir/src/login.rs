@@ -72,7 +72,7 @@ pub(crate) fn new_password() -> String {
 /// The first password of a file, as a node reads it; empty if the file has none.
 pub(crate) fn password(path: &Path) -> Result<String, CommandError> {
     match Password::of(path, &files::read(path)?) {
-        Ok(all) => Ok(String::from_utf8_lossy(&all.bytes()).into_owned()),
+        Ok(all) => Ok(String::from_utf8(all.bytes()).expect("a password file is text")),
         Err(node_config::files::SecurityFileError::Empty { .. }) => Ok(String::new()),
         Err(error) => Err(CommandError::request(error.to_string())),
     }

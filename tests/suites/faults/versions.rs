@@ -1,5 +1,6 @@
 //! The data and the programs of released versions.
 
+mod crashed;
 mod history;
 pub(crate) mod released;
 pub(crate) mod upgrade;

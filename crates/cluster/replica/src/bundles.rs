@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use base::{Feature, Format, ShardId};
+use base::{Format, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use shard_api::format::InUse;
@@ -32,7 +32,7 @@ const BUNDLE_BYTES_MAX: usize = 35_000;
 /// Bundles that are kept after they were read, for readers that continue with the next block.
 const RECENT_MAX: usize = 32;
 
-/// A store that keeps blocks in bundles, once the cluster's format allows it.
+/// A store that keeps blocks in bundles.
 pub struct Bundled {
     store: Arc<dyn Store>,
     format: InUse,
@@ -203,6 +203,12 @@ impl Bundled {
         Self { store, format, recent: Mutex::default() }
     }
 
+    /// Gives the store the version of the cluster's format. Before that is confirmed, the node writes only a snapshot of
+    /// the meta group, which has the layout of the peer that sends it.
+    fn raise_version(&self) -> Result<(), Error> {
+        self.format.confirmed().map_or(Ok(()), |format| self.store.raise_format(format))
+    }
+
     /// Runs a change of a shard's checkpoint, and forgets the bundles that were read before it.
     fn changing(&self, change: impl FnOnce(&dyn Store) -> Result<(), Error>) -> Result<(), Error> {
         let changed = change(&*self.store);
@@ -344,10 +350,10 @@ impl Store for Bundled {
 
     fn put(&self, shard: ShardId, number: CheckpointNumber, parts: &[Part]) -> Result<(), Error> {
         // Too many parts are the store's to refuse.
-        if !self.format.has(Feature::Bundles) || parts.len() > PUT_PARTS_MAX {
+        if parts.len() > PUT_PARTS_MAX {
             return self.store.put(shard, number, parts);
         }
-        self.raise_format(self.format.get())?;
+        self.raise_version()?;
         self.store.put(shard, number, &bundle(parts))
     }
 
@@ -357,7 +363,7 @@ impl Store for Bundled {
         number: CheckpointNumber,
         parts: &[Part],
     ) -> Result<(), Error> {
-        self.raise_format(self.format.get())?;
+        self.raise_version()?;
         let stored = self.rewritten(shard, parts)?;
         stored.chunks(PUT_PARTS_MAX).try_for_each(|parts| self.store.put(shard, number, parts))
     }
@@ -371,7 +377,7 @@ impl Store for Bundled {
     }
 
     fn switch(&self, shard: ShardId, mut switch: Switch) -> Result<(), Error> {
-        self.raise_format(self.format.get())?;
+        self.raise_version()?;
         let records = self.remove_blocks(shard, &mut switch)?;
         for records in records.chunks(PUT_PARTS_MAX) {
             self.store.put(shard, switch.number, records)?;
@@ -380,7 +386,7 @@ impl Store for Bundled {
     }
 
     fn replace(&self, shard: ShardId, number: CheckpointNumber, meta: Bytes) -> Result<(), Error> {
-        self.raise_format(self.format.get())?;
+        self.raise_version()?;
         self.changing(|store| store.replace(shard, number, meta))
     }
 

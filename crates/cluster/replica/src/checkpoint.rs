@@ -19,9 +19,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::Archive;
-use base::{Clock, ShardId};
+use base::{Clock, Format, ShardId};
 use journal::Journal;
 use shard_api::DiskSpace;
+use shard_api::format::InUse;
 use store::Store;
 
 use crate::fork::{self, Fork};
@@ -121,6 +122,8 @@ pub struct Checkpointer {
     /// Whether the next spare step belongs to the archive instead of sweeping.
     is_archives_turn: bool,
     shrinker: Option<Shrinker>,
+    /// The checkpointer does nothing until this format is confirmed.
+    format: InUse,
 }
 
 /// A shard, and when its last checkpoint began.
@@ -157,6 +160,7 @@ impl Checkpointer {
             archiving: None,
             is_archives_turn: false,
             shrinker: None,
+            format: InUse::confirmed_as(Format::NEWEST),
         }
     }
 
@@ -169,6 +173,11 @@ impl Checkpointer {
     /// Makes the checkpointer also shrink the store's file when much of that file is wasted space.
     pub fn with_shrinker(self, shrinker: Shrinker) -> Self {
         Self { shrinker: Some(shrinker), ..self }
+    }
+
+    /// Makes the checkpointer leave the store as it is until the cluster's format is confirmed.
+    pub fn with_format(self, format: InUse) -> Self {
+        Self { format, ..self }
     }
 
     /// A handle with which other threads control [`Checkpointer::run`].
@@ -193,6 +202,9 @@ impl Checkpointer {
         let (watch, refill) = self.handle.take_shards();
         self.refilled.extend(refill);
         watch.into_iter().for_each(|replica| self.watch(replica));
+        if self.format.confirmed().is_none() {
+            return Ok(Step::Idle);
+        }
         let is_in_checkpoint = self.in_progress.is_some();
         if self.shrinker.as_mut().is_some_and(|it| it.is_due(is_in_checkpoint)) && self.shrink()? {
             return Ok(Step::Worked);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::Archive;
-use base::{Entropy, Format, ManualClock, SeededEntropy, ShardId, SimDisk};
+use base::{Entropy, ManualClock, SeededEntropy, ShardId, SimDisk};
 use bytes::Bytes;
 use journal::{Committer, Journal, Witness};
 use openraft::EntryPayload;
@@ -103,7 +103,6 @@ impl NodeStorage {
             clock: Arc::new(ManualClock::default()),
             entropy: Arc::new(SeededEntropy::new(self.entropy.next_u64())),
             is_in_series: crate::parts::is_archivable,
-            format: Arc::new(|| Format::NEWEST),
             options,
         });
         Arc::new(archive.unwrap())
@@ -132,7 +131,6 @@ impl NodeStorage {
         fatal: impl Fn(ShardId, &Broken) + Send + Sync + 'static,
     ) -> Result<Arc<Replica<Cells>>, Broken> {
         Replica::open(Setup {
-            format: Default::default(),
             shard: SHARD,
             journal,
             store: Arc::new(self.store.clone()),

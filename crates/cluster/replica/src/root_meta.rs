@@ -23,15 +23,14 @@ pub struct RootMeta {
 }
 
 impl RootMeta {
-    /// Encodes the metadata in version 1, which has no term history and which every release can read.
+    /// Encodes the metadata in version 1, for a checkpoint that has no term history.
     pub fn encode(snapshot: &SnapshotMeta, header: &[u8]) -> Bytes {
         let mut out = BytesMut::from(&[VERSION][..]);
         encode_log_id(snapshot.last_log_id.as_ref(), &mut out);
         finish(out, &snapshot.last_membership, header)
     }
 
-    /// Encodes the metadata in version 2, with the term history. The cluster's format must have
-    /// [`base::Feature::TermHistories`].
+    /// Encodes the metadata in version 2, with the term history.
     pub(crate) fn encode_with(
         term_history: &TermHistory,
         membership: &StoredMembership,

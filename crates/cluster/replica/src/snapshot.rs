@@ -2,7 +2,7 @@
 //! The receiver writes the chunks under a number of their own, and switches to them once the whole
 //! is verified. The state is never in memory as a whole. Sockets belong to the transport.
 //!
-//! A sealed block has the same live entries on all replicas of a shard. From format 11 on, the receiver therefore
+//! A sealed block has the same live entries on all replicas of a shard. The receiver therefore
 //! names the blocks that it has, and the chunks say which of them to *keep*, instead of their data.
 //!
 //! ```text

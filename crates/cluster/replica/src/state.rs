@@ -12,12 +12,11 @@ use std::ops::Deref;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use journal::Journal;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
-use shard_api::format::InUse;
 use store::{CheckpointNumber, Store};
 use streams::error::Fault;
 use streams::last_fetched_key;
@@ -49,7 +48,6 @@ pub struct Setup<M> {
     pub store: Arc<dyn Store>,
     pub offload: Offload,
     pub machine: M,
-    pub format: InUse,
     /// Called when the replica is broken, to end the process.
     pub fatal: OnBroken,
     /// Receives the replica's dirty bytes, for the node's memory accounting.
@@ -71,7 +69,6 @@ pub struct Replica<M: ?Sized = dyn ReplicaMachine> {
     fork_status: Mutex<Option<ForkStatus>>,
     /// Changed under the lock of `state`, but locked separately, so that no heartbeat waits for `state`.
     term_history: Mutex<TermHistory>,
-    format: InUse,
     fatal: OnBroken,
     broken: Once,
     /// The longest time taken to apply one log entry since the last [`Replica::take_longest_apply`].
@@ -176,7 +173,6 @@ impl<M: ReplicaMachine> Replica<M> {
             fork_status: Mutex::default(),
             state: Mutex::new(state),
             term_history: Mutex::default(),
-            format: setup.format,
             fatal: setup.fatal,
             broken: Once::new(),
             longest_apply: Mutex::default(),
@@ -443,11 +439,8 @@ impl Replica {
         state.in_progress = Some(number);
         state.in_progress_bytes = state.machine.dirty().bytes;
         let contents = state.machine.checkpoint();
-        let meta = if self.format.has(Feature::TermHistories) {
-            RootMeta::encode_with(&self.term_history.lock(), &state.membership, &contents.header)
-        } else {
-            RootMeta::encode(&state.snapshot_meta(), &contents.header)
-        };
+        let meta =
+            RootMeta::encode_with(&self.term_history.lock(), &state.membership, &contents.header);
         Some(FrozenCheckpoint { number, meta, applied, contents })
     }
 
@@ -581,10 +574,6 @@ impl ReplicaState {
 
     fn may_write(&self) -> bool {
         !self.closed && !self.is_torn && self.in_progress.is_none()
-    }
-
-    fn snapshot_meta(&self) -> SnapshotMeta {
-        SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
     }
 }
 

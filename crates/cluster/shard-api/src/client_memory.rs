@@ -99,11 +99,6 @@ impl ClientMemory {
         self.waiters_count() > 0 || self.used_bytes() > self.large_ceiling()
     }
 
-    /// Whether a single large reply, or replies that no leader has withheld, have exceeded the whole budget.
-    pub fn is_overdrawn(&self) -> bool {
-        self.used_bytes() > self.bytes_max()
-    }
-
     /// The most bytes of entries in one reply of a shard; `None` if the shard's own limit is low enough.
     pub fn read_bytes_max(&self) -> Option<u64> {
         Some(self.eighths(2) as u64).filter(|bytes| *bytes < READ_BYTES_MAX)

@@ -1,7 +1,5 @@
 //! How a node follows the cluster's [`Format`].
 
-pub mod legacy;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -24,12 +22,25 @@ pub struct UnsupportedFormat {
 /// The format in use, as far as this node knows. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct InUse {
+    /// The number in the meta group's settings, as this node has applied them.
     number: Arc<AtomicU32>,
 }
 
 impl InUse {
+    /// For a tool that writes to the store of a stopped node.
+    pub fn confirmed_as(format: Format) -> Self {
+        Self { number: Arc::new(format.number().into()) }
+    }
+
+    /// The format under which this node acts, which is never below [`Format::OLDEST`].
     pub fn get(&self) -> Format {
-        Format::of(self.number.load(Ordering::Relaxed))
+        self.confirmed().unwrap_or(Format::OLDEST)
+    }
+
+    /// The cluster's format, once this node knows that it has reached [`Format::OLDEST`]. Until then, an older program
+    /// may be started on the node's data again, so the node must store nothing in a newer layout.
+    pub fn confirmed(&self) -> Option<Format> {
+        Some(Format::of(self.number.load(Ordering::Relaxed))).filter(|it| *it >= Format::OLDEST)
     }
 
     pub fn has(&self, feature: Feature) -> bool {
@@ -71,22 +82,28 @@ pub fn command(format: Format) -> MetaCommand {
 mod tests {
     use super::*;
 
-    fn meta(numbers: &[(&str, u64)]) -> Meta {
+    fn following(used: &InUse, format: u32) -> Result<(), UnsupportedFormat> {
         let mut meta = Meta::default();
-        let numbers = numbers.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect();
-        meta.apply(MetaCommand::Configure { values: numbers });
-        meta
+        meta.apply(command(Format::of(format)));
+        used.follow(&meta)
+    }
+
+    #[test]
+    fn a_node_never_acts_below_the_oldest_format() {
+        let used = InUse::default();
+        for number in 1..=Format::NEWEST.number() {
+            let format = Format::of(number);
+            following(&used, number).unwrap();
+            assert_eq!(used.get(), format.max(Format::OLDEST));
+            assert_eq!(used.confirmed(), (format >= Format::OLDEST).then_some(format));
+        }
     }
 
     #[test]
     fn a_program_stops_before_a_format_that_it_does_not_know() {
-        let used = InUse::default();
-        assert_eq!(used.follow(&meta(&[("stream-node-max-entries", 9)])), Ok(()));
-        assert_eq!(used.get(), Format::FIRST);
-        assert_eq!(used.follow(&meta(&[(FORMAT_SETTING, 2)])), Ok(()));
-        assert_eq!(used.get().number(), 2);
-        let newer = used.follow(&meta(&[(FORMAT_SETTING, u64::from(Format::NEWEST.number()) + 1)]));
+        let used = InUse::confirmed_as(Format::NEWEST);
+        let newer = following(&used, Format::NEWEST.number() + 1);
         assert!(newer.unwrap_err().to_string().contains("start the version"));
-        assert_eq!(used.get().number(), 2);
+        assert_eq!(used.get(), Format::NEWEST);
     }
 }

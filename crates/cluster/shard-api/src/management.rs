@@ -137,6 +137,6 @@ pub trait Management: Shards + Members {
     /// [`Management::figures_of_peers`]. `source` may block.
     fn serve_figures(&self, source: Box<dyn Fn() -> Option<Bytes> + Send + Sync>);
 
-    /// The figures of the peers that answer within a second; none before [`base::Feature::Console`].
+    /// The figures of the peers that answer within a second.
     fn figures_of_peers(&self) -> BoxFuture<'_, BTreeMap<NodeId, Bytes>>;
 }

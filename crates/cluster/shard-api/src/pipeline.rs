@@ -92,17 +92,17 @@ impl Pipeline {
     /// `is_append` says that the command may add data to the shard, as a transaction or script may.
     pub fn add(&self, count: usize, shard: ShardId, is_append: bool) -> Turn {
         let position = self.0.writes_count.fetch_add(count, Ordering::Relaxed);
-        Turn(Some(Place { shared: Arc::clone(&self.0), position, shard, is_append }))
+        Turn(Some(PipelinePosition { shared: Arc::clone(&self.0), position, shard, is_append }))
     }
 }
 
 /// The position of a write in its [`Pipeline`]. The default value stands for a write that belongs to
 /// no pipeline.
 #[derive(Clone, Debug, Default)]
-pub struct Turn(Option<Place>);
+pub struct Turn(Option<PipelinePosition>);
 
 #[derive(Clone, Debug)]
-struct Place {
+struct PipelinePosition {
     shared: Arc<Shared>,
     position: usize,
     shard: ShardId,
@@ -117,7 +117,7 @@ impl Turn {
     /// The error with which this append must be refused because an earlier write of its pipeline to
     /// the same shard has failed; `None` if the write may proceed.
     pub fn refusal(&self) -> Option<ProposeError> {
-        let Place { shared, position, shard, is_append } = self.0.as_ref()?;
+        let PipelinePosition { shared, position, shard, is_append } = self.0.as_ref()?;
         if !is_append || !shared.is_refusing.load(Ordering::Acquire) {
             return None;
         }
@@ -129,7 +129,7 @@ impl Turn {
     /// refused with `error`. `Unknown` becomes `Expired`, because those appends certainly don't
     /// happen.
     pub fn note_failed(&self, error: &ProposeError) {
-        let Some(Place { shared, position, shard, .. }) = &self.0 else { return };
+        let Some(PipelinePosition { shared, position, shard, .. }) = &self.0 else { return };
         // They certainly don't happen.
         let error =
             if *error == ProposeError::Unknown { ProposeError::Expired } else { error.clone() };

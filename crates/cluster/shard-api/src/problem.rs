@@ -3,7 +3,6 @@
 
 mod cause;
 mod kind;
-mod legacy;
 mod obstacles;
 mod record;
 

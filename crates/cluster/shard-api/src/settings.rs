@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use base::Feature;
 use streams::ValueLimits;
 
 /// Stream entries per block; 0 means no limit.
@@ -31,7 +30,7 @@ const RESTORE: [&str; 4] =
     ["restore-backup", "restore-cluster", "restore-users", "restore-finished"];
 
 /// The [number](cluster_number) of the cluster from which this one was promoted, and the time of that in
-/// milliseconds since 1970. From format 15 on, they are kept like settings. Backups have them, so that a
+/// milliseconds since 1970. They are kept like settings. Backups have them, so that a
 /// restore can tell that two clusters are rivals, but they are never restored.
 pub const PROMOTION: [&str; 2] = ["promoted-from", "promoted-at"];
 
@@ -146,13 +145,4 @@ pub fn backed_up(
     settings: &topology::ClusterSettings,
 ) -> impl Iterator<Item = (&'static str, u64)> {
     ALL.into_iter().chain(PROMOTION).filter_map(|name| Some((name, *settings.values.get(name)?)))
-}
-
-/// The feature that the cluster's format must have before a setting may be changed.
-pub fn feature_of(name: &str) -> Feature {
-    if [STRINGS_BYTES, COLLECTIONS_BYTES].contains(&name) {
-        Feature::ValueLimits
-    } else {
-        Feature::Streams
-    }
 }

@@ -29,7 +29,7 @@ pub struct NodeStatus {
     pub peers: Vec<PeerStatus>,
     /// This node's replicas, that of the meta group included.
     pub shards: Vec<ShardStatus>,
-    /// Where every shard is. Empty if every node has every shard, as before format 7.
+    /// Where every shard is. Empty if every node has every shard and the meta group has no placements yet.
     pub placements: Vec<ShardPlacement>,
     /// The replicas that a data shard gets if there are enough nodes.
     pub replicas: usize,

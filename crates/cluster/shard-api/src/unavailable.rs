@@ -1,5 +1,7 @@
 //! Why a request of the node itself to a group has no answer.
 
+use base::Format;
+
 use crate::answer::AdminError;
 
 /// A group or its leader cannot answer now. Nobody needs to repair anything: retry, or ask another
@@ -14,6 +16,8 @@ pub enum Unavailable {
     GroupEnded,
     #[error("this node is behind")]
     Behind,
+    #[error("the cluster's format is older than {}: run `weir upgrade finish`", Format::OLDEST)]
+    OldFormat,
     #[error("no leader is known")]
     NoLeader,
     #[error("the leader has changed")]

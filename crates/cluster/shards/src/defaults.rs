@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::Feature;
 use replication::requests::routing::Routing;
 use shard_api::defaults::{self, DefaultsChange, DefaultsError};
 use shard_api::{AdminError, ProposeError};
@@ -37,10 +36,6 @@ impl DefaultsSync {
 
     /// The defaults with every change that was acknowledged before this call.
     pub(crate) async fn list(&self) -> Result<Vec<PrefixDefaults>, DefaultsError> {
-        // An older format has no defaults, so its answer needs no peer.
-        if let Err(ProposeError::NeedsFormat { .. }) = self.groups.check_format(Feature::Defaults) {
-            return Ok(Vec::new());
-        }
         let meta = self.current_meta(Instant::now() + self.request_timeout).await?;
         Ok(defaults::of(meta.defaults()).prefixes)
     }
@@ -50,7 +45,6 @@ impl DefaultsSync {
     pub(crate) async fn change(&self, change: DefaultsChange) -> Result<bool, DefaultsError> {
         change.check()?;
         self.groups.check_fence()?;
-        self.groups.check_format(Feature::Defaults)?;
         let deadline = Instant::now() + self.request_timeout;
         let had_defaults = self.record(&change, deadline).await?;
         let meta = self.current_meta(deadline).await.map_err(|_| ProposeError::Unknown)?;

@@ -227,7 +227,7 @@ impl PeerRequests {
             return call.responder.refuse("the run belongs to another node");
         }
         let bytes = run.commands.iter().map(|command| command.approximate_bytes()).sum();
-        let replies = RunReplies::new(&run, self.client_memory.clone(), self.router.format.get());
+        let replies = RunReplies::new(&run, self.client_memory.clone());
         let (answer, outcome) = oneshot::channel();
         drop(shard.proposer.send(QueuedRun { run, bytes, answer }));
         send_reply(&shard, call.responder, outcome, |outcome| replies.encode(outcome));

@@ -55,6 +55,7 @@ mod status;
 mod supervisor;
 mod tasks;
 mod transfer_record;
+mod upgrade;
 mod users;
 mod vacuum;
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
-use base::{ClusterId, Feature, NodeId, ShardId};
+use base::{ClusterId, NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use parking_lot::Mutex;
@@ -117,9 +117,9 @@ impl LineageKeeper {
         }
     }
 
-    /// The other members with their addresses for peers; none until the format allows fences.
+    /// The other members with their addresses for peers.
     fn members(&self) -> BTreeMap<NodeId, String> {
-        let meta = self.groups.meta().filter(|meta| meta.format().has(Feature::Fences));
+        let meta = self.groups.meta();
         let mut members = meta.as_deref().map(Meta::peer_addresses).unwrap_or_default();
         members.remove(&self.me);
         members

@@ -26,6 +26,7 @@ use crate::status::diagnosis::Diagnoser;
 use crate::status::figures::FiguresExchange;
 use crate::status::reader::StatusReader;
 use crate::tasks::Tasks;
+use crate::upgrade::Upgrade;
 use crate::users::sync::UserSync;
 use crate::vacuum::turns::Vacuum;
 
@@ -50,6 +51,7 @@ struct NodeParts {
     intake: Arc<Intake>,
     users: Arc<UserSync>,
     settings: Arc<SettingsSync>,
+    upgrade: Arc<Upgrade>,
     defaults: Arc<DefaultsSync>,
     formation: Arc<Formation>,
     admission: Arc<Admission>,

@@ -2,20 +2,16 @@
 //! shard follows the settings in its own log, and its leader adds newer ones there. All replicas
 //! thus change their behaviour at the same log entry, and an acknowledged choice is as durable as
 //! the data. Settings of single nodes are not handled here.
-//!
-//! The cluster's format is one of these settings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::Format;
-use replica::meta::view;
 use replication::peers::router::Router;
 use replication::requests::meta;
 use replication::requests::routing::Routing;
 use shard_api::settings::Settings;
-use shard_api::{AdminError, Outcome, ProposeError, format};
+use shard_api::{Outcome, ProposeError};
 use streams::command::{Command, ShardCommand};
 use streams::reply::Reply;
 use tokio::time::{Instant, sleep};
@@ -29,7 +25,7 @@ use crate::local::intake::Intake;
 /// Time between two checks whether this node has applied the chosen settings.
 const CHECK_EVERY: Duration = Duration::from_millis(2);
 
-/// Changes the cluster's settings and its format, and has this node and its shards follow them.
+/// Changes the cluster's settings, and has this node and its shards follow them and the format.
 pub(crate) struct SettingsSync {
     groups: Arc<Groups>,
     intake: Arc<Intake>,
@@ -58,9 +54,6 @@ impl SettingsSync {
     /// has applied them.
     pub(crate) async fn configure(&self, values: BTreeMap<String, u64>) -> Outcome {
         self.groups.check_fence()?;
-        values
-            .keys()
-            .try_for_each(|name| self.groups.check_format(shard_api::settings::feature_of(name)))?;
         let deadline = Instant::now() + self.request_timeout;
         let revision = self.record(values).await?;
         let settings = loop {
@@ -98,27 +91,6 @@ impl SettingsSync {
                 Err(ProposeError::Unknown)
             }
         }
-    }
-
-    /// Switches the cluster to the newest format that this program knows, once every member knows
-    /// it. There is no way back. Returns the format in use.
-    pub(crate) async fn finish_upgrade(&self) -> Result<Format, AdminError> {
-        let meta = view(&self.groups.meta_group()?.replica);
-        if meta.map().is_none() {
-            return Err(AdminError::refused("the cluster is forming: wait until it is ready"));
-        }
-        if meta.format() >= Format::NEWEST {
-            return Ok(meta.format());
-        }
-        // The leader checks this too, unless it runs a version that doesn't.
-        meta::check_format_known(&self.router, format::members(&meta), Format::NEWEST)
-            .map_err(AdminError::refused)?;
-        self.groups.propose(format::command(Format::NEWEST)).await?;
-        tracing::info!(
-            format = Format::NEWEST.number(),
-            "the cluster uses a new format: no node can go back to an earlier version"
-        );
-        Ok(Format::NEWEST)
     }
 
     /// Applies the chosen format and settings. Shards that this node leads get the settings if

@@ -37,6 +37,12 @@ pub enum Rejection {
          {known}: start the version that the other nodes run"
     )]
     OldProgram { peer: NodeId, used: Format, known: Format },
+    #[error(
+        "node {0} runs a version before {release}, which forms no cluster with this one: upgrade all nodes to \
+         {release} first and run `weir upgrade finish`, or stop all nodes and start them with the new version",
+        release = Format::OLDEST_RELEASE
+    )]
+    TooOldProgram(NodeId),
     /// A message breaks the rules of the protocol that the handler speaks.
     #[error(transparent)]
     Protocol(Box<dyn Error + Send + Sync>),
@@ -91,7 +97,7 @@ pub enum DialError {
     #[error("it is configured by id, so it enrols no node")]
     NoEnrolment,
     /// A node runs at the address, but has not said which cluster it belongs to.
-    #[error("it is starting, or runs an earlier version")]
+    #[error("it is starting, or runs a version that is too old")]
     NoAffiliation,
     #[error("its answer is unknown to this version")]
     UnknownAnswer,

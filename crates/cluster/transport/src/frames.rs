@@ -16,8 +16,6 @@ const ADDRESS_BYTES_MAX: usize = 300;
 pub struct Hello {
     pub lane: Lane,
     pub connection: u64,
-    /// Whether the sender sends beats: empty frames that keep the urgent lane from falling silent.
-    pub beats: bool,
     /// Where the sender is reached now, if it says so.
     pub address: Option<String>,
     pub greeting: Greeting,
@@ -37,7 +35,8 @@ pub fn encode_hello(hello: &Hello) -> WireFrame {
             incarnation_random: incarnation.random,
             settings: cluster_checksum,
             format,
-            beats: hello.beats,
+            // The previous release detects a silent peer only if that announces its beats.
+            beats: true,
             address: hello.address.clone(),
         }),
         ..WireFrame::default()
@@ -57,7 +56,7 @@ pub fn decode_hello(frame: WireFrame) -> Option<Hello> {
         format: wire.format,
     };
     let address = wire.address.filter(|it| it.len() <= ADDRESS_BYTES_MAX);
-    Some(Hello { lane, connection: wire.connection, beats: wire.beats, address, greeting })
+    Some(Hello { lane, connection: wire.connection, address, greeting })
 }
 
 /// Encodes a frame of messages.
@@ -158,13 +157,8 @@ mod tests {
             cluster_checksum: 7,
             format: 2,
         };
-        let first = Hello {
-            lane: Lane::Bulk,
-            connection: 8,
-            beats: true,
-            address: Some("a:1".to_owned()),
-            greeting,
-        };
+        let first =
+            Hello { lane: Lane::Bulk, connection: 8, address: Some("a:1".to_owned()), greeting };
         let mut frame = encode_hello(&first);
         assert_eq!(decode_hello(frame.clone()), Some(first));
         frame.greeting.as_mut().unwrap().lane = 3;

@@ -362,7 +362,7 @@ impl Shared {
         let handler = self.handler()?.clone();
         let greeting = handler.greeting(connection.peer);
         let address = self.own_address.lock().clone();
-        let hello = Hello { lane, connection: connection.id, beats: true, address, greeting };
+        let hello = Hello { lane, connection: connection.id, address, greeting };
         Some(Outgoing::new(connection.clone(), lane, handler, frames::encode_hello(&hello)))
     }
 
@@ -376,7 +376,7 @@ impl Shared {
         hello: &Hello,
     ) {
         let shared = self.clone();
-        let beats = hello.beats && hello.lane == Lane::Urgent;
+        let beats = hello.lane == Lane::Urgent;
         thread.spawn(async move {
             let why = tokio::select! {
                 biased;

@@ -20,7 +20,7 @@ impl StreamsService {
         let producer = convert::producer(request.producer, request.request_id, AddId::Auto)?;
         let format = self.backend.shards.format();
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        let producer = convert::numbered(producer, request.answered, format)?;
+        let producer = convert::numbered(producer, request.answered)?;
         let entries = entries(request.entries, self.entry_bytes_max)?;
         let producer = producer.map(|it| it.comparing(&entries, request.first_wins, format));
         let add =

@@ -23,7 +23,7 @@ use tonic::{Status, Streaming};
 use weir_proto::v1;
 use weir_proto::v1::append_result::Result as AppendOutcome;
 
-use super::joining::{Place, Proposed, propose};
+use super::joining::{AppendPosition, Proposed, propose};
 use super::limits::{APPENDS_MAX, DETAILS_BYTES_MAX, WAITING_BYTES_MAX, WAITING_MESSAGES_MAX};
 use super::streams::StreamsService;
 use super::{convert, leaders, tonic_errors};
@@ -102,8 +102,8 @@ async fn responses_to(
     for (shard, pending) in appends.commands {
         outcomes.push((shard, reply_before(pending, deadline).await));
     }
-    let response = |place: Result<Place, CallFailure>| {
-        let Place { command, append } = place?;
+    let response = |place: Result<AppendPosition, CallFailure>| {
+        let AppendPosition { command, append } = place?;
         let (shard, outcome) = &outcomes[command];
         let own = outcome.as_ref().map(|reply| reply.of_append(append)).map_err(Clone::clone);
         service.append_response(*shard, own, &status).map_err(|it| it.at_deadline(deadline))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use acl::{Object, Permission};
 use base::ShardId;
+use base::{Clock, SystemClock};
 use bytes::Bytes;
 use port_common::access::audit;
 use port_common::backend::Backend;
@@ -202,7 +203,7 @@ impl Backups {
 /// report one.
 pub(super) async fn report(backend: &Backend) -> Result<v1::ReportBackupResponse, CallFailure> {
     check_permission(backend, &[])?;
-    let now_s = metrics::observe_good_backup();
+    let now_s = SystemClock.wall_ms() / 1000;
     super::restore::record_in_meta_group(backend, [(LAST_BACKUP.to_owned(), now_s)].into()).await?;
     Ok(v1::ReportBackupResponse {})
 }

@@ -1,7 +1,7 @@
 //! Conversions between gRPC messages and the types of `streams`. Requests that are invalid whatever
 //! the stream's state is are refused here.
 
-use base::{EntryId, Feature, Format};
+use base::{EntryId, Format};
 use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::CallFailure;
@@ -33,8 +33,8 @@ pub(super) fn append(
     let fields = fields(request.fields, request.fields_text, entry_bytes_max)?;
     let trim = request.trim.map(trim).transpose()?;
     let producer = producer(request.producer, request.request_id, id)?;
-    let producer = numbered(producer, request.answered, format)?;
-    let producer = following(producer, request.follows, format)?;
+    let producer = numbered(producer, request.answered)?;
+    let producer = following(producer, request.follows)?;
     let producer =
         producer.map(|it| it.comparing(std::slice::from_ref(&fields), request.first_wins, format));
     let last_id = request.last_id.map(entry_id);
@@ -85,17 +85,15 @@ pub(super) fn producer(
 }
 
 /// Copies a request's `answered` into its producer. Fails if `answered` is set and the request id is not a
-/// greater number. Before format 15, `answered` is dropped, so the id is treated as an ordinary request id.
+/// greater number.
 pub(super) fn numbered(
     producer: Option<Producer>,
     answered: Option<u64>,
-    format: Format,
 ) -> Result<Option<Producer>, CallFailure> {
     if answered.is_some() && producer.as_ref().and_then(Producer::number) <= answered {
         let message = "with `answered`, `request_id` must be a greater number";
         return Err(CallFailure::invalid("NOT_NUMBERED", message));
     }
-    let answered = answered.filter(|_| format.has(Feature::NumberedAppends));
     Ok(producer.map(|producer| Producer { answered, ..producer }))
 }
 
@@ -103,14 +101,9 @@ pub(super) fn numbered(
 fn following(
     producer: Option<Producer>,
     follows: Option<u64>,
-    format: Format,
 ) -> Result<Option<Producer>, CallFailure> {
     if follows.is_none() {
         return Ok(producer);
-    }
-    // The client sends the append again without `follows`, once the earlier one is answered.
-    if !format.has(Feature::FollowingAppends) {
-        return Err(CallFailure::out_of_turn());
     }
     match producer.filter(|it| it.answered.is_some() && it.number() > follows) {
         Some(producer) => Ok(Some(Producer { follows, ..producer })),

@@ -71,7 +71,6 @@ fn unary<M: Message + Default, T, F: Future<Output = Result<T, Status>>>(
 impl Checker {
     fn new() -> Self {
         let shards = fake_shards::sample::shard();
-        shards.update_status(|status| status.format = base::Format::NEWEST);
         let members = shards.clone();
         let shards = PortShards::new(shards, Default::default());
         let options = Options {

@@ -13,11 +13,11 @@ use streams::command::{Add, AddOptions, Appends, Command};
 pub(super) struct Proposed {
     pub(super) commands: Vec<(ShardId, Pending)>,
     /// For each append, where its reply will be, or why it was not proposed.
-    pub(super) places: Vec<Result<Place, CallFailure>>,
+    pub(super) places: Vec<Result<AppendPosition, CallFailure>>,
 }
 
 /// The index of a command, and that of an append within the command.
-pub(super) struct Place {
+pub(super) struct AppendPosition {
     pub(super) command: usize,
     pub(super) append: usize,
 }
@@ -52,12 +52,11 @@ pub(super) fn propose(
     pipeline: &Pipeline,
     admitted: impl Iterator<Item = Result<(ShardId, Command), CallFailure>>,
 ) -> Proposed {
-    let format = shards.format();
     let mut drafts: Vec<(ShardId, Draft)> = Vec::new();
     let mut last_of_shard = BTreeMap::new();
     let mut place = |(shard, command)| {
         let options = match &command {
-            Command::Add(add) => add.options_for_joining().filter(|it| format.has(it.feature())),
+            Command::Add(add) => add.options_for_joining(),
             _ => None,
         };
         let draft = match (command, options) {
@@ -69,7 +68,7 @@ pub(super) fn propose(
                 {
                     *bytes += more_bytes;
                     adds.push((add, options));
-                    return Place { command: last, append: adds.len() - 1 };
+                    return AppendPosition { command: last, append: adds.len() - 1 };
                 }
                 Draft::Joined { adds: vec![(add, options)], bytes: more_bytes }
             }
@@ -77,7 +76,7 @@ pub(super) fn propose(
         };
         last_of_shard.insert(shard, drafts.len());
         drafts.push((shard, draft));
-        Place { command: drafts.len() - 1, append: 0 }
+        AppendPosition { command: drafts.len() - 1, append: 0 }
     };
     let places = admitted.map(|append| append.map(&mut place)).collect();
     let propose = |(shard, draft): (ShardId, Draft)| {
@@ -90,7 +89,7 @@ pub(super) fn propose(
 mod tests {
     use std::sync::Arc;
 
-    use base::{EntryId, Format, ManualClock};
+    use base::{EntryId, ManualClock};
     use fake_shards::FakeShards;
     use shard_api::ClusterView;
     use streams::Texts;
@@ -104,7 +103,6 @@ mod tests {
             FakeShards::new(2, Arc::new(ManualClock::at(1)))
                 .with_placement(|key| ShardId((key[0] - b'a').into())),
         );
-        shards.update_status(|status| status.format = Format::NEWEST);
         let append = |key: &'static str, id| {
             let producer = (id == AddId::Auto).then(|| Producer::new("p".into(), "1".into()));
             let fields = Texts::of(["f", "v"]);

@@ -46,9 +46,6 @@ pub const APPEND_ROOM_BYTES: usize = 512;
 /// The largest message that gRPC clients accept by default.
 pub const CLIENT_MESSAGE_BYTES: usize = 4 << 20;
 
-/// The largest message that every release of `weir-client` accepts.
-pub const RUST_CLIENT_MESSAGE_BYTES: usize = 64 << 20;
-
 /// The most bytes of texts and metadata in the errors of an `AppendManyResponse`. Later errors have
 /// only code, reason and outcome: less than 48 bytes each, so that [`APPENDS_MAX`] of them stay
 /// below [`CLIENT_MESSAGE_BYTES`].

@@ -24,7 +24,7 @@ use crate::heartbeat::Heartbeats;
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
     source: Source,
-    /// Whether the request has an option that older nodes ignore, so that responses must confirm it.
+    /// Whether the request has an option that responses must confirm.
     knows_options: bool,
     /// The largest response that the client accepts.
     message_bytes_max: usize,

@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use acl::{Object, Permission};
-use base::Feature;
 use bytes::Bytes;
 use futures::future::join_all;
 use port_common::access::{Access, ChangeError, audit};
@@ -131,15 +130,11 @@ pub(super) async fn record(
     Ok(v1::RecordRestoreResponse { record: backend.shards.settings().restore.map(message) })
 }
 
-/// Stores values about backups and restores in the meta group. Does nothing if the cluster's format is too old
-/// for them.
+/// Stores values about backups and restores in the meta group.
 pub(super) async fn record_in_meta_group(
     backend: &Backend,
     values: BTreeMap<String, u64>,
 ) -> Result<(), CallFailure> {
-    if !backend.shards.format().has(Feature::BackupRecords) {
-        return Ok(());
-    }
     let failure = |error| ChangeError::Propose(error).failure(&backend.shards);
     backend.shards.configure(values).await.map(drop).map_err(failure)
 }

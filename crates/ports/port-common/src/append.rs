@@ -2,7 +2,6 @@
 
 use base::{EntryId, Feature, Format};
 use bytes::Bytes;
-use futures::future::join_all;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use streams::Texts;
@@ -82,6 +81,9 @@ pub struct RequestName {
     pub first_wins: bool,
 }
 
+/// The request id of a request with one entry. Each request has a producer of its own.
+const SINGLE_ID: Bytes = Bytes::from_static(b"0");
+
 impl RequestName {
     fn with_id(&self, id: Bytes, entries: &[Texts], format: Format) -> Producer {
         let producer = Producer {
@@ -98,7 +100,7 @@ impl RequestName {
         if format.has(Feature::ComparedRequests) {
             Producer {
                 former_id: Some(own_id[..].into()),
-                ..self.with_id(Bytes::from_static(b"0"), entries, format)
+                ..self.with_id(SINGLE_ID, entries, format)
             }
         } else {
             self.with_id(own_id, entries, format)
@@ -106,61 +108,39 @@ impl RequestName {
     }
 }
 
-/// Appends entries in their order, and returns what became of each. Several are appended all or
-/// none, once the cluster's format allows that. With `last_id`, none is appended unless that is the
-/// stream's last id.
+/// Appends entries in their order, all or none, and returns their ids. With `last_id`, none is appended unless that is
+/// the stream's last id.
 pub async fn run(
     backend: &Backend,
     key: &Bytes,
-    entries: Vec<Texts>,
+    mut entries: Vec<Texts>,
     producer: Option<RequestName>,
     last_id: Option<EntryId>,
-) -> Vec<Result<EntryId, CallFailure>> {
-    let count = entries.len();
-    let is_atomic = match count {
-        0 | 1 => false,
-        _ => last_id.is_some() || backend.shards.format().has(Feature::AtomicAppends),
-    };
-    if !is_atomic {
-        return join_all(propose_each(backend, key, entries, producer.as_ref(), last_id)).await;
-    }
-    let producer = producer.map(|it| it.of_list(&entries, backend.shards.format()));
-    let add = AddAll { key: key.clone(), last_id, producer, entries };
-    match backend.write(Command::AddAll(add), None).await {
-        Ok(Reply::Ids(ids)) => ids.into_iter().map(Ok).collect(),
-        Ok(_) => vec![Err(CallFailure::unexpected_reply("an atomic append")); count],
-        Err(failure) => vec![Err(failure); count],
-    }
-}
-
-/// Proposes one command for each entry, in order. With a `producer`, each entry's index in `entries` is its
-/// request id.
-fn propose_each(
-    backend: &Backend,
-    key: &Bytes,
-    entries: Vec<Texts>,
-    producer: Option<&RequestName>,
-    last_id: Option<EntryId>,
-) -> Vec<impl Future<Output = Result<EntryId, CallFailure>> + use<>> {
-    let propose = |(at, fields): (usize, Texts)| {
-        let producer = producer.map(|it| {
-            it.with_id(
-                at.to_string().into(),
-                std::slice::from_ref(&fields),
-                backend.shards.format(),
-            )
-        });
-        let command =
-            Command::Add(Add { key: key.clone(), fields, last_id, producer, ..Add::default() });
-        let answer = backend.write(command, None);
-        async {
-            match answer.await? {
-                Reply::Added(id) => Ok(id),
-                _ => Err(CallFailure::unexpected_reply("an append")),
-            }
+) -> Result<Vec<EntryId>, CallFailure> {
+    let format = backend.shards.format();
+    let key = key.clone();
+    let command = match entries.len() {
+        0 => return Ok(Vec::new()),
+        1 => {
+            let producer = producer.map(|it| it.with_id(SINGLE_ID, &entries, format));
+            Command::Add(Add {
+                key,
+                fields: entries.remove(0),
+                last_id,
+                producer,
+                ..Add::default()
+            })
+        }
+        _ => {
+            let producer = producer.map(|it| it.of_list(&entries, format));
+            Command::AddAll(AddAll { key, last_id, producer, entries })
         }
     };
-    entries.into_iter().enumerate().map(propose).collect()
+    match backend.write(command, None).await? {
+        Reply::Added(id) => Ok(vec![id]),
+        Reply::Ids(ids) => Ok(ids),
+        _ => Err(CallFailure::unexpected_reply("an append")),
+    }
 }
 
 /// Schedules an entry, and returns its name.

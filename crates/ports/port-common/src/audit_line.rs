@@ -38,10 +38,10 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         Command::Add(_)
         | Command::AddAll(_)
         | Command::AddMulti(_)
-        // The console creates an empty stream by one.
-        | Command::Transaction(_)
         | Command::Schedule(ScheduleCommand::Add(_))
         | Command::Group(GroupCommand::Create { .. }) => return None,
+        // The console makes an empty stream by a transaction that creates a group and deletes it again.
+        Command::Transaction(_) if operation == Operation::Append => return None,
         Command::Schedule(ScheduleCommand::Remove { key, name }) => {
             line("scheduled cancel", [key, name], "")
         }
@@ -72,9 +72,10 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         }
         Command::Group(GroupCommand::UpdatePolicy { key, group, patch }) => {
             let cleared = patch.changes().filter(|(_, value)| value.is_none());
-let cleared = cleared.map(|(option, _)| format!("{}=none", option.row().name));
-let words = Vec::from_iter(crate::policy::words(patch.values()).into_iter().chain(cleared));
-line("group policy", [key, group], &words.join(" "))
+            let cleared = cleared.map(|(option, _)| format!("{}=none", option.row().name));
+            let set = crate::policy::words(patch.values());
+            let words = Vec::from_iter(set.into_iter().chain(cleared));
+            line("group policy", [key, group], &words.join(" "))
         }
         Command::Group(GroupCommand::Pause { key, group, pause }) => match pause {
             Pause::None => line("group resume", [key, group], ""),

@@ -5,7 +5,6 @@ pub mod create;
 pub mod declare;
 pub mod fetch;
 pub mod jobs;
-mod legacy;
 mod letters;
 pub mod settle;
 pub mod token_watch;

@@ -30,9 +30,6 @@ pub const STALLED_WHILE_FULL_MAX: Duration = Duration::from_secs(5);
 /// The number of entries in the first query of a `Range`, whose size is unknown.
 pub const PAGE_ENTRIES_FIRST: u64 = 128;
 
-/// Replaces [`PAGE_ENTRIES_FIRST`] before format 16, when a leader ignores [`PAGE_READ_BYTES_MAX`].
-pub const UNBOUNDED_PAGE_ENTRIES_FIRST: u64 = 16;
-
 /// The most entries in a later query of a `Range`, when the entries before were small.
 pub const PAGE_ENTRIES_MAX: u64 = 4096;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use futures::stream::{BoxStream, StreamExt};
 use node_config::names_nobody;
 use shard_api::{AdminError, Member, MemberChange, Members, NodeStatus};
@@ -72,13 +72,12 @@ pub async fn change(members: &dyn Members, change: MemberChange) -> Result<(), A
     members.change_members(change).await
 }
 
-/// Makes a new node's id the next free one, if it is higher and the format allows that. Files that
+/// Makes a new node's id the next free one, if it is higher. Files that
 /// `weir config add` wrote with a wrong host have taken ids that no node will use. Returns the next
 /// free id.
 async fn skip_to(members: &dyn Members, id: NodeId) -> Result<NodeId, AdminError> {
-    let status = members.outline();
-    let next = NodeId(status.node_id_next);
-    if id <= next || !status.format.has(Feature::SkippedIds) {
+    let next = NodeId(members.outline().node_id_next);
+    if id <= next {
         return Ok(next);
     }
     members.change_members(MemberChange::SkipTo(id)).await?;

@@ -31,8 +31,7 @@ pub use observations::{
     observe_requests,
 };
 pub use observations::{
-    last_backup_s, observe_connection_closed, observe_connection_opened, observe_dropped_log_line,
-    observe_good_backup,
+    observe_connection_closed, observe_connection_opened, observe_dropped_log_line,
 };
 pub use page::page;
 pub use refusals::{observe_connection_refused, observe_dropped_event, observe_error_reply};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base::{EntryId, Feature};
 use bytes::Bytes;
-use shard_api::{ProposeError, ReplyKind};
+use shard_api::ReplyKind;
 use streams::Texts;
 use streams::controls::Holds;
 use streams::error::Refusal;
@@ -15,7 +15,7 @@ use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, Stre
 use streams::schedule::ScheduledPage;
 
 use super::backend::Backend;
-use super::failure::{CallFailure, Effect, refusal_failure};
+use super::failure::{CallFailure, refusal_failure};
 use super::range::Cursor;
 use crate::limits::ITEMS_MAX;
 use crate::shards::Barrier;
@@ -53,13 +53,18 @@ impl Backend {
         }
     }
 
-    /// What a change of limits would remove from a stream; `None` if the cluster's format lacks `Feature::Forecasts`.
+    /// Whether the cluster's format allows [`Backend::forecast`].
+    pub fn has_forecasts(&self) -> bool {
+        self.shards.format().has(Feature::Forecasts)
+    }
+
+    /// What a change of limits would remove from a stream; `None` if the cluster has no forecasts yet.
     pub async fn forecast(
         &self,
         key: &Bytes,
         assumption: Assumption,
     ) -> Result<Option<Forecast>, CallFailure> {
-        if !self.shards.format().has(Feature::Forecasts) {
+        if !self.has_forecasts() {
             return Ok(None);
         }
         match self.read(Query::Forecast { key: key.clone(), assumption: assumption.into() }).await?
@@ -92,12 +97,6 @@ impl Backend {
         end: EntryId,
         barrier: Barrier,
     ) -> Result<u64, CallFailure> {
-        let format = self.shards.format();
-        if !format.has(Feature::RulesV13) {
-            let too_old =
-                ProposeError::NeedsFormat { needed: Feature::RulesV13.since(), used: format };
-            self.answer(self.shard_of(Some(&key)), Effect::Read, Err(too_old))?;
-        }
         let range =
             Query::Range { key, start, end, count: None, reverse: false, trimmed_up_to: None };
         match self.read_and_hold(range, ReplyKind::Page(1), barrier).await?.0 {
@@ -251,8 +250,7 @@ impl Backend {
         }
     }
 
-    /// What keeps a group from delivering entries; nothing if the cluster's format lacks
-    /// `Feature::Controls`. The blocking keys are contents of entries, so only
+    /// What keeps a group from delivering entries. The blocking keys are contents of entries, so only
     /// [`ListHolds`](super::rights::Operation::ListHolds) asks for any.
     pub async fn holds(
         &self,
@@ -260,12 +258,8 @@ impl Backend {
         group: &Bytes,
         keys_max: u64,
     ) -> Result<Holds, CallFailure> {
-        if !self.shards.format().has(Feature::Controls) {
-            return Ok(Holds::default());
-        }
-        let lists_largest = self.shards.format().has(Feature::RulesV14);
         let query =
-            Query::Holds { key: key.clone(), group: group.clone(), keys_max, lists_largest };
+            Query::Holds { key: key.clone(), group: group.clone(), keys_max, lists_largest: true };
         match self.read(query).await? {
             Reply::Holds(holds) => Ok(holds),
             _ => Err(CallFailure::unexpected_reply("the holds of a group")),
@@ -280,9 +274,7 @@ impl Backend {
         group: &Bytes,
         ids: &[EntryId],
     ) -> Result<BTreeMap<EntryId, Bytes>, CallFailure> {
-        let range =
-            ids.first().zip(ids.last()).filter(|_| self.shards.format().has(Feature::Reasons));
-        let Some((&start, &end)) = range else { return Ok(BTreeMap::new()) };
+        let Some((&start, &end)) = ids.first().zip(ids.last()) else { return Ok(BTreeMap::new()) };
         match self
             .read(Query::Reasons { key: key.clone(), group: group.clone(), start, end })
             .await?

@@ -1,6 +1,6 @@
 //! Reads a stream page by page, so that a reader holds the reply to one query at most.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use shard_api::client_memory::{Reservation, SMALL_BYTES};
 use shard_api::{ReplyKind, ReplyRoom, Subscription, Wait, Wake};
@@ -11,10 +11,7 @@ use streams::reply::{Entry, Reply};
 
 use super::backend::Backend;
 use super::failure::{CallFailure, Effect};
-use super::limits::{
-    PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX, PAGE_READ_BYTES_MAX,
-    UNBOUNDED_PAGE_ENTRIES_FIRST,
-};
+use super::limits::{PAGE_BYTES, PAGE_ENTRIES_FIRST, PAGE_ENTRIES_MAX, PAGE_READ_BYTES_MAX};
 use crate::shards::Barrier;
 
 /// A cursor's next query asks for at most this multiple of the number of entries in its last page.
@@ -122,9 +119,7 @@ impl Cursor {
         let position = start.saturating_previous();
         // A reader from 0-0 asks for whatever the stream has at its first read.
         let ignores_trims = position == EntryId::MIN && (self.reverse || self.known_trim.is_none());
-        let condition = Some(position)
-            .max(self.known_trim)
-            .filter(|_| backend.shards.format().has(Feature::TrimmedIds));
+        let condition = Some(position).max(self.known_trim);
         let must_look_for_trims = self.reverse && !ignores_trims;
         if std::mem::take(&mut self.is_next_page_empty) && !must_look_for_trims {
             return Ok(Page::default());
@@ -168,10 +163,7 @@ impl Cursor {
         trimmed_up_to: Option<EntryId>,
     ) -> Result<Page, CallFailure> {
         let key = self.key.clone();
-        let is_bounded = backend.shards.format().has(Feature::ReplyBounds);
-        let first_count =
-            if is_bounded { PAGE_ENTRIES_FIRST } else { UNBOUNDED_PAGE_ENTRIES_FIRST };
-        let count = self.query_count.unwrap_or(first_count).min(self.limit);
+        let count = self.query_count.unwrap_or(PAGE_ENTRIES_FIRST).min(self.limit);
         let reverse = self.reverse;
         let query = Query::Range { key, start, end, count: Some(count), reverse, trimmed_up_to };
         if self.barrier == Barrier::Passed {
@@ -181,7 +173,7 @@ impl Cursor {
         let (reply, room) = backend.read_and_hold(query, self.kind, self.barrier).await?;
         self.barrier = Barrier::Passed;
         self.is_next_page_empty =
-            is_bounded && matches!(&reply, Reply::Entries(entries) if is_last_page(entries, count));
+            matches!(&reply, Reply::Entries(entries) if is_last_page(entries, count));
         match reply {
             Reply::Entries(entries) | Reply::LongRange { entries, .. } => {
                 Ok(Page { entries, trimmed_id: None, room })
@@ -270,7 +262,6 @@ mod tests {
     #[tokio::test]
     async fn a_reader_learns_once_of_the_trims_that_it_meets() {
         let shards = FakeShards::new(1, base::ManualClock::at(1000).into());
-        shards.update_status(|status| status.format = base::Format::NEWEST);
         let backend = Backend::of_fake(std::sync::Arc::new(shards));
         let read = async |cursor: &mut Cursor| {
             let page = cursor.read_page(&backend).await.unwrap();

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use base::{Feature, ShardId};
+use base::ShardId;
 use bytes::Bytes;
 use port_common::shards::{Barrier, PortShards};
 use shard_api::{Outcome, Pending, Pipeline, ReplyKind};
@@ -406,13 +406,12 @@ fn add_watched(reply: Reply<Entry>, keys: &mut Vec<Bytes>, watched: &WatchedKeys
 
 /// Whether a group read of these streams is proposed without first asking the shards whether they have
 /// entries. All streams must be in one shard, whose leader answers an empty read without a log entry.
-/// That needs [`Feature::SkippedNumbers`]: without it, each empty read would write a log entry.
 pub(crate) fn proposes_at_once<'a>(
     shards: &PortShards,
     mut keys: impl Iterator<Item = &'a Bytes>,
 ) -> bool {
     let Some(first) = keys.next().map(|key| shards.shard_of(key)) else { return false };
-    shards.format().has(Feature::SkippedNumbers) && keys.all(|key| shards.shard_of(key) == first)
+    keys.all(|key| shards.shard_of(key) == first)
 }
 
 /// The shard of the first key. Requests without keys, or with keys of several shards, are handled

@@ -8,6 +8,7 @@ mod history;
 mod listing;
 mod login;
 mod pages;
+mod reads;
 mod scan;
 mod sessions;
 mod view;

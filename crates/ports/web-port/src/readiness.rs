@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use port_common::metrics::figures::{Figures, reports_of};
 use shard_api::NodeStatus;
 use shard_api::assessment::assess;
@@ -56,17 +56,12 @@ fn stop_obstacle(status: &NodeStatus, figures: &BTreeMap<NodeId, Figures>) -> Op
     if !status.formed || status.is_fenced() {
         return None;
     }
-    if !status.format.has(Feature::Console) {
-        let reason =
-            "the other nodes cannot be asked before `weir upgrade finish`: use `weir status`";
-        return Some(reason.to_owned());
-    }
     assess(&reports_of(status, figures)).stop_obstacle
 }
 
 #[cfg(test)]
 mod tests {
-    use base::Format;
+
     use shard_api::problem::ProblemKind;
     use shard_api::{PeerStatus, ShardPlacement};
 
@@ -83,28 +78,26 @@ mod tests {
         let status = NodeStatus {
             node: NodeId(1),
             formed: true,
-            format: Format::NEWEST,
             peers: (1..=5).map(peer).collect(),
             placements: (0..).zip(voters).map(placement).collect(),
             ..NodeStatus::default()
         };
-        let healthy = Figures { caught_up: Some(vec![0, 1]), ..Figures::default() };
+        let healthy = Figures { caught_up: vec![0, 1], ..Figures::default() };
         (status, (2..=5).map(|id| (NodeId(id), healthy.clone())).collect())
     }
 
     #[test]
     fn a_voter_counts_only_if_it_is_up_and_has_caught_up_and_has_disk_space() {
         type Fault = fn(&mut PeerStatus, &mut Figures);
-        let faults: [(Fault, &str); 6] = [
+        let faults: [(Fault, &str); 5] = [
             (|_, figures| figures.quiet = vec![0], "has just started, and does not vote yet"),
             (|peer, _| peer.connected = false, "is not connected"),
             (|peer, _| peer.leaving = true, "is stopping"),
-            (|_, figures| figures.caught_up = Some(vec![1]), "has not caught up"),
-            (|_, figures| figures.caught_up = None, "has not caught up"),
+            (|_, figures| figures.caught_up = vec![1], "has not caught up"),
             (
                 |_, figures| {
                     let full = ProblemKind::DiskFull.at(NodeId(2), "", "");
-                    figures.problems.push(full.for_peer(Format::NEWEST));
+                    figures.problems.push(full.for_peer());
                 },
                 "has a full disk",
             ),
@@ -141,12 +134,5 @@ mod tests {
         let (status, figures) = cluster(&[&[1], &[1, 2]]);
         let expected = "shards 0, 1 would have no majority: there are fewer than three replicas";
         assert_eq!(stop_obstacle(&status, &figures).as_deref(), Some(expected));
-    }
-
-    #[test]
-    fn a_cluster_of_an_old_format_is_never_called_safe() {
-        let (mut status, figures) = cluster(&[&[1, 2, 3]]);
-        status.format = Format::FIRST;
-        assert!(stop_obstacle(&status, &figures).unwrap().contains("weir upgrade finish"));
     }
 }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use base::{Access, Disk, DiskFile};
 
 use crate::layout::FileId;
-use crate::layout::stripe::Place;
+use crate::layout::stripe::FileOffset;
 use crate::recent::Recent;
 
 /// Files that stay open for reading. Opening one costs far less than reading it from the disk.
@@ -106,7 +106,7 @@ impl Files {
         self.disk.sync_dir(&self.dir).map_err(|error| about(&self.dir, &error))
     }
 
-    pub(crate) fn read(&self, place: Place, bytes: u64) -> io::Result<Vec<u8>> {
+    pub(crate) fn read(&self, place: FileOffset, bytes: u64) -> io::Result<Vec<u8>> {
         let file = self.opened(place.file)?;
         self.reads_count.fetch_add(1, Ordering::Relaxed);
         let mut buffer = vec![0; usize::try_from(bytes).map_err(io::Error::other)?];
@@ -116,7 +116,7 @@ impl Files {
 
     /// Evicts these bytes from the page cache, so that the next read goes to the device. Errors are
     /// ignored here; they show at that read.
-    pub(crate) fn uncache(&self, place: Place, bytes: u64) {
+    pub(crate) fn uncache(&self, place: FileOffset, bytes: u64) {
         self.close(place.file);
         if let Ok(file) = self.opened(place.file) {
             drop(file.uncache(place.offset..place.offset + bytes));

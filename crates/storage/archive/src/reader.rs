@@ -11,7 +11,7 @@ use zstd::bulk::Decompressor;
 use crate::files::Files;
 use crate::layout::Malformed;
 use crate::layout::records::{Extent, Stripe};
-use crate::layout::stripe::{self, Place, Table};
+use crate::layout::stripe::{self, FileOffset, Table};
 use crate::numbers::Numbers;
 use crate::recent::Recent;
 
@@ -47,8 +47,8 @@ pub(crate) enum ReadError {
 
 pub(crate) struct StripeReader {
     files: Arc<Files>,
-    tables: Recent<Place, Arc<Table>>,
-    frames: Recent<Place, Arc<Vec<u8>>>,
+    tables: Recent<FileOffset, Arc<Table>>,
+    frames: Recent<FileOffset, Arc<Vec<u8>>>,
     /// A pool of idle decompressors. It grows to the highest number of threads that have decompressed at the
     /// same time.
     decompressors: Mutex<Vec<Decompressor<'static>>>,

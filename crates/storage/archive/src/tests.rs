@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Disk, Entropy, Format, ManualClock, SeededEntropy, ShardId, SimDisk};
+use base::{Disk, Entropy, ManualClock, SeededEntropy, ShardId, SimDisk};
 use bytes::Bytes;
 use store::{CheckpointNumber, Error, Memory, PUT_PARTS_MAX, Part, Store, Switch};
 
@@ -26,7 +26,6 @@ struct Machine {
     below: Memory,
     clock: Arc<ManualClock>,
     entropy: Arc<SeededEntropy>,
-    format: Format,
     options: Options,
 }
 
@@ -37,14 +36,16 @@ impl Machine {
             below: Memory::new(),
             clock: Arc::new(ManualClock::at(1_800_000_000_000)),
             entropy: Arc::new(SeededEntropy::new(seed)),
-            format: Format::NEWEST,
             options,
         }
     }
 
+    fn without_archive() -> Self {
+        Self::new(1, Options { budget_bytes: None, ..Options::tiny(0) })
+    }
+
     fn open(&self) -> Archive {
         self.below.crash();
-        let format = self.format;
         let archive = Archive::open(Setup {
             store: Arc::new(self.below.clone()),
             disk: Arc::new(self.disk.clone()),
@@ -52,7 +53,6 @@ impl Machine {
             clock: self.clock.clone(),
             entropy: self.entropy.clone(),
             is_in_series: |key| key[0] == b's',
-            format: Arc::new(move || format),
             options: self.options.clone(),
         });
         archive.unwrap()
@@ -141,11 +141,10 @@ fn the_rules_of_every_store_hold() {
 }
 
 #[test]
-fn nothing_leaves_the_store_below_the_budget_before_the_format_or_if_it_is_turned_off() {
+fn nothing_leaves_the_store_below_the_budget_or_if_it_is_turned_off() {
     let below_budget = Machine::new(1, Options::tiny(1 << 20));
-    let old = Machine { format: Format::of(7u32), ..Machine::new(1, Options::tiny(0)) };
-    let off = Machine::new(1, Options { budget_bytes: None, ..Options::tiny(0) });
-    for machine in [below_budget, old, off] {
+    let off = Machine::without_archive();
+    for machine in [below_budget, off] {
         let archive = machine.open();
         let parts: Vec<Part> = (0..600).map(|number| machine.part(1, number, 500)).collect();
         save(&archive, &parts);
@@ -157,10 +156,10 @@ fn nothing_leaves_the_store_below_the_budget_before_the_format_or_if_it_is_turne
 
 #[test]
 fn a_backlog_moves_only_if_the_disk_has_room_for_all_of_it() {
-    let old = Machine { format: Format::of(7u32), ..Machine::new(1, Options::tiny(20_000)) };
+    let old = Machine::without_archive();
     let parts: Vec<Part> = (0..1200).map(|number| old.part(1, number, 500)).collect();
     save(&old.open(), &parts);
-    let machine = Machine { format: Format::NEWEST, ..old };
+    let machine = Machine { options: Options::tiny(20_000), ..old };
     machine.disk.set_capacity(machine.disk.used() + 400_000);
     let archive = machine.open();
     machine.run_for(&archive, 30);
@@ -175,12 +174,12 @@ fn a_backlog_moves_only_if_the_disk_has_room_for_all_of_it() {
 }
 
 #[test]
-fn history_of_an_older_format_moves_out_oldest_first_until_the_budget_is_met() {
+fn history_in_the_store_moves_out_oldest_first_until_the_budget_is_met() {
     let budget = 50_000;
-    let old = Machine { format: Format::of(7u32), ..Machine::new(1, Options::tiny(budget)) };
+    let old = Machine::without_archive();
     let parts: Vec<Part> = (0..600).map(|number| old.part(1, number, 500)).collect();
     save(&old.open(), &parts);
-    let machine = Machine { format: Format::NEWEST, ..old };
+    let machine = Machine { options: Options::tiny(budget), ..old };
     let archive = machine.open();
     assert!(archive.step(SHARD).unwrap());
     assert!(archive.status().to_move_bytes > 250_000);

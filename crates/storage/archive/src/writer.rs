@@ -11,7 +11,7 @@ use crate::compressor::Compressor;
 use crate::files::{Files, about};
 use crate::inventory::Claim;
 use crate::layout::records::{Extent, FileFacts, Stripe};
-use crate::layout::stripe::{self, Place, Table};
+use crate::layout::stripe::{self, FileOffset, Table};
 use crate::numbers::Numbers;
 use crate::options::Options;
 use crate::series::Series;
@@ -42,7 +42,7 @@ pub(crate) struct FileWriter {
 }
 
 struct OpenStripe {
-    start: Place,
+    start: FileOffset,
     table: Table,
     live: Numbers,
     /// The size of its parts.
@@ -129,8 +129,8 @@ impl FileWriter {
         Ok(NewFile { claim: self.claim, extents: self.extents })
     }
 
-    fn end(&self) -> Place {
-        Place { file: self.claim.file(), offset: self.written + self.unwritten.len() as u64 }
+    fn end(&self) -> FileOffset {
+        FileOffset { file: self.claim.file(), offset: self.written + self.unwritten.len() as u64 }
     }
 
     fn end_frame(&mut self) {
@@ -183,7 +183,7 @@ impl FileWriter {
 }
 
 impl OpenStripe {
-    fn new(start: Place, series: Series) -> Self {
+    fn new(start: FileOffset, series: Series) -> Self {
         Self {
             start,
             table: Table::new(series),

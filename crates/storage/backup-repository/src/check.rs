@@ -10,7 +10,7 @@ use crate::error::{Damage, Error};
 use crate::loss::{Flaw, Loss, Losses};
 use crate::manifest::Backup;
 use crate::objects::PARALLEL_REQUESTS;
-use crate::records::Place;
+use crate::records::SpanLocation;
 use crate::repository::Repository;
 use crate::usage::Usage;
 use crate::walk::{Step, Walk};
@@ -110,7 +110,7 @@ impl<P: Fn(usize)> Verifier<'_, P> {
                 match step {
                     Step::Key(next) => key = Some(next),
                     Step::Part(..) => {}
-                    Step::Span(Place { chunk, .. }) => {
+                    Step::Span(SpanLocation { chunk, .. }) => {
                         if let Some(damage) = self.verified[&chunk] {
                             losses.by(Flaw { chunk, damage }).keys.extend(key.clone());
                         }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::chunk::{ChunkId, sum_of};
 use crate::manifest::{Backup, ShardChunks, Source, Totals};
-use crate::records::{self, Place};
+use crate::records::{self, SpanLocation};
 use crate::{Fingerprint, Item, packing};
 
 const CHUNK: ChunkId = ChunkId { sum: [1; 32], writer: 2 };
@@ -33,7 +33,7 @@ fn fuzz_backups() {
     let mut outline = Vec::new();
     records::put_outline(&mut outline, &Item::Key(long));
     let plain_length = records::count(span.len());
-    let place = Place { chunk: CHUNK, offset: 0, length: 0, crc: 0, plain_length };
+    let place = SpanLocation { chunk: CHUNK, offset: 0, length: 0, crc: 0, plain_length };
     let mut places = Vec::new();
     records::put_place(&mut places, Fingerprint([3; 16]), &place, true);
     let corpus =

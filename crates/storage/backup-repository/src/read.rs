@@ -15,7 +15,7 @@ use crate::error::{Damage, Error};
 use crate::loss::{Flaw, Loss, Losses};
 use crate::manifest::Backup;
 use crate::objects::PARALLEL_REQUESTS;
-use crate::records::{Place, read_span};
+use crate::records::{SpanLocation, read_span};
 use crate::repository::Repository;
 use crate::walk::{Step, Walk};
 
@@ -146,7 +146,7 @@ impl BackupReader {
             }
             batch.push(step);
         }
-        let are_adjacent = |one: &Place, next: &Place| {
+        let are_adjacent = |one: &SpanLocation, next: &SpanLocation| {
             one.chunk == next.chunk && one.range().end == next.range().start
         };
         let requests = places.chunk_by(are_adjacent).map(|adjacent| self.read_spans(adjacent));
@@ -188,7 +188,7 @@ impl BackupReader {
 
     /// Reads adjacent spans of one chunk with a single request. Returns each span's parts, or the damage that
     /// makes the span unreadable.
-    async fn read_spans(&self, places: &[Place]) -> Result<Vec<Result<Parts, Flaw>>, Error> {
+    async fn read_spans(&self, places: &[SpanLocation]) -> Result<Vec<Result<Parts, Flaw>>, Error> {
         let (Some(first), Some(last)) = (places.first(), places.last()) else {
             return Ok(Vec::new());
         };
@@ -201,7 +201,7 @@ impl BackupReader {
             Some(_) if range.is_empty() => Some(Bytes::new()),
             Some(_) => self.repository.objects.get_range(&chunk.to_string(), range).await?,
         };
-        let mut read = |place: &Place| {
+        let mut read = |place: &SpanLocation| {
             let content = content.as_mut().ok_or(Damage::Missing)?;
             let bytes = content.split_to(content.len().min(place.length as usize));
             if bytes.len() < place.length as usize {

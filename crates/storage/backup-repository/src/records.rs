@@ -27,13 +27,13 @@ use crate::packing::{compress, decompress};
 /// The first byte of a compressed chunk of an outline.
 const PACKED_OUTLINE: u8 = 4;
 
-/// The marker at the start of a chunk of `Place` records that include `plain_length`. A chunk without that
+/// The marker at the start of a chunk of `SpanLocation` records that include `plain_length`. A chunk without that
 /// field starts with a span's fingerprint instead.
 const PLAIN_LENGTHS: &[u8; 16] = b"WEIR PLACES 2\0\0\0";
 
 /// Where a span, a block of a key's bulk data, is stored: its chunk and its position in the chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct SpanLocation {
     pub(crate) chunk: ChunkId,
     pub(crate) offset: u32,
     pub(crate) length: u32,
@@ -42,7 +42,7 @@ pub(crate) struct Place {
     pub(crate) plain_length: u32,
 }
 
-impl Place {
+impl SpanLocation {
     pub(crate) fn range(&self) -> Range<u64> {
         u64::from(self.offset)..u64::from(self.offset) + u64::from(self.length)
     }
@@ -64,7 +64,7 @@ pub(crate) fn put_span(out: &mut Vec<u8>, parts: &[(Bytes, Bytes)]) {
     }
 }
 
-pub(crate) fn read_span(stored: Bytes, place: &Place) -> Result<Vec<(Bytes, Bytes)>, ()> {
+pub(crate) fn read_span(stored: Bytes, place: &SpanLocation) -> Result<Vec<(Bytes, Bytes)>, ()> {
     let is_plain = place.plain_length == place.length;
     let content = &if is_plain { stored } else { decompress(&stored, place.plain_length)? };
     read_all(content, |from| Ok((text(content, from)?, text(content, from)?)))
@@ -116,7 +116,7 @@ pub(crate) fn read_outline(stored: &Bytes) -> Result<Vec<Item>, ()> {
 pub(crate) fn put_place(
     out: &mut Vec<u8>,
     fingerprint: Fingerprint,
-    place: &Place,
+    place: &SpanLocation,
     has_plain_length: bool,
 ) {
     if has_plain_length && out.is_empty() {
@@ -129,7 +129,7 @@ pub(crate) fn put_place(
     numbers.for_each(|number| out.put_u32_le(number));
 }
 
-pub(crate) fn read_places(content: &Bytes) -> Result<Vec<(Fingerprint, Place)>, ()> {
+pub(crate) fn read_places(content: &Bytes) -> Result<Vec<(Fingerprint, SpanLocation)>, ()> {
     let with_plain_lengths = content.strip_prefix(PLAIN_LENGTHS);
     read_all(with_plain_lengths.unwrap_or(content), |from| {
         let fingerprint = Fingerprint(from.array()?);
@@ -138,7 +138,7 @@ pub(crate) fn read_places(content: &Bytes) -> Result<Vec<(Fingerprint, Place)>, 
         let length = from.u32()?;
         let crc = from.u32()?;
         let plain_length = if with_plain_lengths.is_some() { from.u32()? } else { length };
-        Ok((fingerprint, Place { chunk, offset, length, crc, plain_length }))
+        Ok((fingerprint, SpanLocation { chunk, offset, length, crc, plain_length }))
     })
 }
 

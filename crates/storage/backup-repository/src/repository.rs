@@ -22,7 +22,7 @@ use crate::error::{Damage, Error, SetupError};
 use crate::location::{Location, LocationError};
 use crate::manifest::{self, BACKUPS, Backup};
 use crate::objects::{Fallback, Objects, PARALLEL_REQUESTS, cause};
-use crate::records::{Place, read_places};
+use crate::records::{SpanLocation, read_places};
 
 /// A running backup counts as abandoned after this long without progress. A node ends such a backup after ten
 /// minutes, and the retries of a request take half an hour at most.
@@ -167,7 +167,7 @@ impl Repository {
     pub(crate) async fn places(
         &self,
         chunks: &[ChunkId],
-    ) -> Result<Vec<(Fingerprint, Place)>, Error> {
+    ) -> Result<Vec<(Fingerprint, SpanLocation)>, Error> {
         self.records(chunks, read_places).await
     }
 }

@@ -8,14 +8,14 @@ use crate::chunk::ChunkId;
 use crate::error::{Damage, Error};
 use crate::manifest::Backup;
 use crate::objects::PARALLEL_REQUESTS;
-use crate::records::Place;
+use crate::records::SpanLocation;
 use crate::repository::Repository;
 
 /// Chunks, each with the size that it must have at least.
 pub(crate) type Needed = BTreeMap<ChunkId, u64>;
 
 /// The chunks that hold the data at `places`, each with the size that it must have at least.
-pub(crate) fn needed_for<'a>(places: impl Iterator<Item = &'a Place>) -> Needed {
+pub(crate) fn needed_for<'a>(places: impl Iterator<Item = &'a SpanLocation>) -> Needed {
     needed_up_to(places.map(|place| (place.chunk, place.range().end)))
 }
 

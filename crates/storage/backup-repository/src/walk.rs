@@ -12,7 +12,7 @@ use crate::error::{Damage, Error};
 use crate::loss::Flaw;
 use crate::manifest::{self, Backup};
 use crate::objects::PARALLEL_REQUESTS;
-use crate::records::{Place, read_outline, read_places};
+use crate::records::{SpanLocation, read_outline, read_places};
 use crate::repository::Repository;
 
 /// One item found while iterating over a shard in a backup. Parts and spans of data belong to the most
@@ -20,7 +20,7 @@ use crate::repository::Repository;
 pub(crate) enum Step {
     Key(Bytes),
     Part(Bytes, Bytes),
-    Span(Place),
+    Span(SpanLocation),
     /// A span of data that can't be found, because its location was recorded in a damaged chunk.
     Unplaced(Flaw),
     /// A damaged chunk of the shard's list of keys. It may have held the rest of the current key, and
@@ -38,7 +38,7 @@ pub(crate) struct Walk {
     shard: u32,
     /// The chunks that are not yet read.
     outline: Option<VecDeque<ChunkId>>,
-    places: HashMap<Fingerprint, Place>,
+    places: HashMap<Fingerprint, SpanLocation>,
     damaged_places: Vec<Flaw>,
 }
 

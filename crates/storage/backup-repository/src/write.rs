@@ -18,7 +18,7 @@ use crate::error::{Damage, Error};
 use crate::manifest::{self, Backup, ShardChunks, Source, Totals};
 use crate::objects::PARALLEL_REQUESTS;
 use crate::packing::compress;
-use crate::records::{Place, count, pack_outline, put_outline, put_place, put_span};
+use crate::records::{SpanLocation, count, pack_outline, put_outline, put_place, put_span};
 use crate::repository::Repository;
 use crate::usage::needed_for;
 
@@ -46,7 +46,7 @@ pub struct Writer {
     /// The chunks that may be used, and their sizes: they exist or are being uploaded, and are not doomed.
     usable: HashMap<Sum, (ChunkId, u64)>,
     /// The spans in usable chunks.
-    places: HashMap<Fingerprint, Place>,
+    places: HashMap<Fingerprint, SpanLocation>,
     /// The spans of the earlier backup that this one builds on, by their shard in that backup.
     /// `has_same_shards` says whether keys still belong to the same shards.
     spans_by_shard: HashMap<usize, Vec<Fingerprint>>,
@@ -163,7 +163,7 @@ impl Writer {
             *used_bytes.entry(place.chunk).or_default() += u64::from(place.length);
         }
         let needed = needed_for(self.places.values());
-        self.places.retain(|_, Place { chunk, .. }| {
+        self.places.retain(|_, SpanLocation { chunk, .. }| {
             let is_good =
                 |size: &u64| *size >= needed[chunk] && used_bytes[chunk] >= size / SPARSE_DIVISOR;
             sizes.get(chunk).is_some_and(is_good)
@@ -345,7 +345,7 @@ impl ShardWriter<'_> {
             let plain_length = self.lengths[&fingerprint];
             let offset = count(range.start);
             let length = count(range.len());
-            places.insert(fingerprint, Place { chunk, offset, length, crc, plain_length });
+            places.insert(fingerprint, SpanLocation { chunk, offset, length, crc, plain_length });
             spans_by_shard.entry(backup.shards.len()).or_default().push(fingerprint);
         }
         Ok(())

@@ -232,8 +232,7 @@ pub trait Store: Send + Sync + 'static {
     fn sweep(&self, shard: ShardId) -> Result<bool, Error>;
 
     /// Does one bounded piece of making the store's file small again, if it is mostly waste. Changes
-    /// nothing that readers and pins see. Programs before [`base::Feature::Archive`] don't know the
-    /// directories that a crash may leave.
+    /// nothing that readers and pins see.
     fn shrink(&self, terms: ShrinkTerms) -> Result<ShrinkStep, Error> {
         Ok(ShrinkStep { met: terms.demand, ..ShrinkStep::default() })
     }

@@ -57,8 +57,6 @@ struct Call {
     responses: Streaming<v1::ConsumeResponse>,
     /// The credit granted to the node, minus the credit used by the deliveries received so far.
     granted: Credit,
-    /// Whether the node takes credit back on request. Older nodes ignore that.
-    can_stop: bool,
     heartbeat_ms: u32,
     /// Whether the call gets no more credit, because the next one goes to the leader.
     is_moving: bool,
@@ -215,12 +213,12 @@ impl Task {
         drop(requests.send(v1::ConsumeRequest { watch_tokens: true, held_tokens, ..first }));
         let request = client.request(UnboundedReceiverStream::new(receiver));
         let mut responses = node.groups().consume(request).await?.into_inner();
-        let v1::ConsumeResponse { can_stop, heartbeat_ms, leader, .. } =
+        let v1::ConsumeResponse { heartbeat_ms, leader, .. } =
             responses.message().await?.ok_or_else(ended_early)?;
         client.note_leaders(leader.as_slice());
         let granted = Credit { entries: 0, bytes: 1 };
         let is_moving = client.has_leader_elsewhere(&self.group.stream, &node);
-        Ok(Call { node, requests, responses, granted, can_stop, heartbeat_ms, is_moving })
+        Ok(Call { node, requests, responses, granted, heartbeat_ms, is_moving })
     }
 
     /// Uses a call until it fails, the consumer is done, or it can move to the leader.
@@ -250,17 +248,11 @@ impl Task {
                     self.send_from(first_new, &mut call);
                 }
                 () = self.deliveries.closed(), if !is_stopping => {
-                    // An older node gives up its credit only when the requests end.
-                    if call.may_deliver() && !call.can_stop {
-                        break;
-                    }
                     call.stop();
                     is_stopping = true;
                 }
             }
         }
-        // An older node may deliver until its call ends. The next call, which gets no credit, carries
-        // the settlements that are left.
         drop(call.requests);
         while let Some(response) = self.heartbeats.next(&mut call.responses).await? {
             self.receive(response, &mut call.granted);

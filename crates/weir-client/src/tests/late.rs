@@ -75,7 +75,7 @@ async fn replies_to_cancelled_calls_never_close_the_connection() {
         listener.set_nonblocking(true).unwrap();
         assert!(listener.accept().is_err(), "the client connected a second time");
     });
-    let client = Client::builder([address]).build().unwrap();
+    let client = super::built(Client::builder([address]));
     // On one channel: the client's own methods open a new connection once calls have failed for a while.
     let chosen = client.chosen_node();
     let append = async |number| {

@@ -21,7 +21,6 @@ struct Call {
 
 /// Passes each call to the test, after its first response.
 struct Service {
-    can_stop: bool,
     calls: UnboundedSender<Call>,
 }
 
@@ -77,7 +76,7 @@ impl Service {
     ) -> UnboundedReceiverStream<Result<v1::ConsumeResponse, Status>> {
         let (responses, receiver) = unbounded_channel();
         let call = Call { requests, responses };
-        call.send(v1::ConsumeResponse { can_stop: self.can_stop, ..Default::default() });
+        call.send(v1::ConsumeResponse::default());
         assert!(self.calls.send(call).is_ok());
         UnboundedReceiverStream::new(receiver)
     }
@@ -114,11 +113,11 @@ impl Call {
 }
 
 /// A consumer, its call once that has credit, and its later calls.
-async fn consumer(can_stop: bool) -> (Consumer, Call, UnboundedReceiver<Call>) {
+async fn consumer() -> (Consumer, Call, UnboundedReceiver<Call>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = client_of_newest(&[&listener.local_addr().unwrap().to_string()]);
     let (sender, mut calls) = unbounded_channel();
-    let service = GroupsServer::new(Service { can_stop, calls: sender });
+    let service = GroupsServer::new(Service { calls: sender });
     let router = tonic::transport::Server::builder().add_service(service);
     tokio::spawn(router.serve_with_incoming(TcpListenerStream::new(listener)));
     let consumer = client.group("s", "g").consume(ConsumerOptions::default());
@@ -129,7 +128,7 @@ async fn consumer(can_stop: bool) -> (Consumer, Call, UnboundedReceiver<Call>) {
 
 #[tokio::test]
 async fn a_closed_consumer_releases_what_arrives_until_the_node_has_stopped() {
-    let (mut consumer, mut call, _calls) = consumer(true).await;
+    let (mut consumer, mut call, _calls) = consumer().await;
     call.deliver("begun");
     let begun = in_time(consumer.next()).await.unwrap().unwrap();
     let mut closed = pin!(consumer.close());
@@ -146,24 +145,4 @@ async fn a_closed_consumer_releases_what_arrives_until_the_node_has_stopped() {
     assert_eq!(call.request().await, None);
     drop(call);
     assert_eq!(in_time(closed).await, Ok(()));
-}
-
-#[tokio::test]
-async fn at_an_older_node_a_closed_consumer_settles_in_a_new_call_without_credit() {
-    let (mut consumer, mut call, mut calls) = consumer(false).await;
-    call.deliver("begun");
-    let begun = in_time(consumer.next()).await.unwrap().unwrap();
-    let closed = consumer.close();
-    assert_eq!(call.request().await, None);
-    call.deliver("late");
-    drop(call);
-
-    let mut call = in_time(calls.recv()).await.unwrap();
-    call.settle("late", v1::Action::Release).await;
-    drop(begun.ack());
-    call.settle("begun", v1::Action::Ack).await;
-    assert_eq!(call.request().await, None);
-    drop(call);
-    assert_eq!(in_time(closed).await, Ok(()));
-    assert!(calls.is_empty());
 }

@@ -137,7 +137,7 @@ pub(crate) struct PolicyChanges {
     /// Give an entry up after this many deliveries; 0 is never.
     #[arg(long, value_name = "COUNT")]
     pub(crate) max_deliver: Option<u32>,
-    /// The stream for entries that are given up or rejected [default: {KEY}:dead].
+    /// The stream for entries that are given up or rejected [default: {KEY}:dead with --max-deliver, otherwise none].
     #[arg(long, value_name = "KEY")]
     pub(crate) dead_letter: Option<String>,
     /// With `false`, retention and idle time may remove the group's unfinished jobs [default: true].

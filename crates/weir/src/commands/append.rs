@@ -24,7 +24,7 @@ use crate::command_error::CommandError;
 use crate::out;
 use crate::runtime::block_on;
 use port_common::entry_json::Fields;
-use record::Place;
+use record::InputPosition;
 
 pub(crate) fn run(args: &cli::Append) -> Result<(), CommandError> {
     let fields = fields_in_arguments(args)?;
@@ -112,8 +112,8 @@ async fn append_input(client: &Client, args: &cli::Append) -> Result<(), Command
 async fn next_result(
     client: &Client,
     results: &mut (impl Stream<Item = Result<EntryId, Error>> + Unpin),
-    places: &Receiver<Place>,
-) -> Option<(Place, Result<EntryId, Error>)> {
+    places: &Receiver<InputPosition>,
+) -> Option<(InputPosition, Result<EntryId, Error>)> {
     let mut place = None;
     loop {
         let result = tokio::time::timeout(cluster::DELAY_REPORTED, results.next()).await;
@@ -151,8 +151,8 @@ struct Summary {
 
 /// Consecutive entries that failed with the same error.
 struct FailedRange {
-    first: Place,
-    last: Place,
+    first: InputPosition,
+    last: InputPosition,
     /// The position of this range's last entry among all results, counted from 1.
     last_result: u64,
     error: Error,
@@ -160,7 +160,7 @@ struct FailedRange {
 
 impl Summary {
     /// Records a result. Returns the id of an appended entry.
-    fn add(&mut self, place: Place, result: Result<EntryId, Error>) -> Option<EntryId> {
+    fn add(&mut self, place: InputPosition, result: Result<EntryId, Error>) -> Option<EntryId> {
         self.count += 1;
         let number = self.count;
         let error = match result {
@@ -225,10 +225,10 @@ impl FailedRange {
     /// unknown.
     fn place(&self) -> String {
         let place = match (self.first, self.last) {
-            (Place::Line(first), Place::Line(last)) if first != last => {
+            (InputPosition::Line(first), InputPosition::Line(last)) if first != last => {
                 format!("lines {first} to {last}")
             }
-            (Place::Listed(first), Place::Listed(last)) if first != last => {
+            (InputPosition::Listed(first), InputPosition::Listed(last)) if first != last => {
                 format!("entries {first} to {last} of the list")
             }
             (place, _) => place.to_string(),
@@ -265,7 +265,7 @@ mod tests {
         let results = [Ok(()), Err(&big), Ok(()), Err(&big), Err(&gone), Err(&gone)];
         for (line, result) in [1, 2, 3, 4, 5, 7].into_iter().zip(results) {
             let result = result.map(|()| EntryId::default()).map_err(Clone::clone);
-            summary.add(Place::Line(line), result);
+            summary.add(InputPosition::Line(line), result);
         }
         let failed = summary.failed(&args).unwrap();
         assert_eq!(failed.exit_code(), 3);

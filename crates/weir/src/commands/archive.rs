@@ -31,13 +31,7 @@ async fn clients(args: &Cluster) -> Result<Vec<(u64, Client)>, CommandError> {
 }
 
 fn failed_at(node: u64, args: &Cluster, error: &Error) -> CommandError {
-    let error = match error {
-        Error::Unexpected(detail) if detail.reason.is_empty() => {
-            CommandError::request("it runs an earlier version: upgrade it first")
-        }
-        error => cluster::failed(args, error),
-    };
-    error.with_context(&format!("node {node}"))
+    cluster::failed(args, error).with_context(&format!("node {node}"))
 }
 
 async fn scrub(args: &Scrub) -> Result<(), CommandError> {

@@ -41,10 +41,8 @@ pub(super) async fn report(client: &Client, manifest: &Manifest) {
     if !manifest.streams.is_empty() {
         return;
     }
-    match client.report_backup().await {
-        // A node of an earlier version has no such metric.
-        Ok(()) | Err(Error::Unexpected(_)) => {}
-        Err(error) => out::note(format!("the metrics will not show this backup: {error}")),
+    if let Err(error) = client.report_backup().await {
+        out::note(format!("the metrics will not show this backup: {error}"));
     }
 }
 

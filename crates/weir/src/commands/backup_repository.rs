@@ -18,7 +18,7 @@ use weir_client::{Client, Detail, Error};
 
 use super::backup_dir::check_room;
 use super::backup_files::{MANIFEST_FILE, Tally, totals};
-use super::backup_replicas::{Stop, connect, from_any_replica, parts_of, piece_of, report};
+use super::backup_replicas::{Stop, connect, from_any_replica, parts_of, report};
 use super::backup_stopped::{self, Verdict};
 use super::backups::Opened;
 use crate::cli::backup::Backup;
@@ -182,19 +182,8 @@ impl Sink<'_> {
             shards_count: *shards,
             known: known.iter().flat_map(|span| span.0).collect(),
         };
-        match replica.back_up_increment(request).await {
-            Ok(call) => Ok(call.map(|items| items?.into_iter().map(item_of).collect()).boxed()),
-            Err(Error::Unexpected(_)) => {
-                let call = replica.back_up_one_of(*shards, shard, streams.clone()).await?;
-                self.tally
-                    .note(format!("shard {shard} is read whole: its node has an older version"));
-                let items = |pieces: Vec<_>| {
-                    pieces.into_iter().map(piece_of).flat_map(Piece::into_items).collect()
-                };
-                Ok(call.map_ok(items).boxed())
-            }
-            Err(error) => Err(error),
-        }
+        let call = replica.back_up_increment(request).await?;
+        Ok(call.map(|items| items?.into_iter().map(item_of).collect()).boxed())
     }
 
     /// The export blocks, so it runs on a thread of its own.

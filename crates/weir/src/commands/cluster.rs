@@ -6,6 +6,7 @@ mod choice;
 use std::pin::pin;
 use std::time::Duration;
 
+use base::Format;
 use futures::future::{Either, join_all, select};
 use tokio::time::timeout;
 use weir_client::{Client, Error, NodeStatus};
@@ -56,7 +57,6 @@ pub(super) async fn connect_choosing(
     }
     let chosen = choice::choose(&clusters, choice)?.clone();
     clusters.retain(|it| *it != chosen);
-    // Nodes of earlier versions would serve a client that requires another cluster.
     let is_foreign = |address: &String| clusters.iter().any(|it| it.addresses.contains(address));
     let client = client(args, args.nodes().into_iter().filter(|it| !is_foreign(it)))?;
     client.require_cluster(&chosen.id).map_err(|error| failed(args, &error))?;
@@ -96,6 +96,13 @@ async fn connect_to_first(args: &Cluster) -> Result<(Client, NodeStatus), Comman
         }
     };
     match answered {
+        Ok(status) if Format::of(status.format_known) < Format::OLDEST => {
+            Err(CommandError::request(format!(
+                "node {} runs a version before {}: use the `weir` command of that version",
+                status.node_id,
+                Format::OLDEST_RELEASE
+            )))
+        }
         Ok(status) => Ok((client.clone(), status)),
         Err(error @ Error::Unauthenticated(_)) => Err(failed(args, &error)),
         Err(error) => {

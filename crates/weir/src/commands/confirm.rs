@@ -30,7 +30,7 @@ pub(super) fn ask_or_tell(danger: &str, yes: bool) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// A number of entries, which an older node or a missing permission may leave unknown.
+/// A number of entries, which a missing permission may leave unknown.
 pub(super) fn entries(count: Option<u64>) -> String {
     match count {
         Some(1) => "1 entry".to_owned(),

@@ -28,7 +28,7 @@ pub(super) fn run(command: &Command) -> Result<(), CommandError> {
     }
 }
 
-/// A shard in the list. Nodes of earlier versions report neither slots nor keys.
+/// A shard in the list.
 struct ShardRow {
     shard: u32,
     slots: Option<ShardSlots>,

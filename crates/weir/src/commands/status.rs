@@ -23,9 +23,6 @@ use crate::command_error::CommandError;
 use crate::runtime::block_on;
 use crate::{cli, out};
 
-/// The format of a node that does not report one.
-const FORMAT_FIRST: u32 = 1;
-
 pub(crate) fn run(args: &cli::Status) -> Result<(), CommandError> {
     let view = block_on(async {
         let surveyor = Surveyor::connect(&args.cluster, Choice::First).await?;
@@ -265,8 +262,8 @@ impl View {
             nodes,
             shards,
             node_id_next: first.node_id_next,
-            format: first.format.max(FORMAT_FIRST),
-            format_known: format_known.unwrap_or(0).max(FORMAT_FIRST),
+            format: first.format,
+            format_known: format_known.unwrap_or(first.format_known),
             split: first.split.clone(),
             leader_zone: first.leader_zone.clone(),
         }

@@ -1,7 +1,5 @@
 //! `weir upgrade finish`: enables the features of a new version.
 
-use weir_client::Error;
-
 use super::cluster;
 use crate::cli::Finish;
 use crate::command_error::CommandError;
@@ -11,14 +9,7 @@ use crate::runtime::block_on;
 pub(crate) fn finish(args: &Finish) -> Result<(), CommandError> {
     let format = block_on(async {
         let client = cluster::connect(&args.cluster).await?;
-        client.finish_upgrade().await.map_err(|error| match error {
-            // An earlier version does not have this method.
-            Error::Unexpected(detail) if detail.reason.is_empty() => CommandError::request(
-                "a node runs an earlier version, which cannot finish an upgrade: upgrade it first"
-                    .to_owned(),
-            ),
-            error => cluster::failed(&args.cluster, &error),
-        })
+        client.finish_upgrade().await.map_err(|error| cluster::failed(&args.cluster, &error))
     })?;
     out::print(format!("the upgrade is finished: the cluster uses format {format}"));
     Ok(())

@@ -77,8 +77,7 @@ pub(crate) async fn run(addresses: Vec<String>) {
 async fn shop(addresses: Vec<String>) -> Result<(), Error> {
     let client = Client::connect(addresses)?;
     let billing = group(&client, "orders", "billing", retried("{orders}:dead")).await?;
-    // Data of an earlier version refuses this until its upgrade is finished. The console then shows less.
-    drop(billing.declare(Declaration::default().keep_outcomes(Duration::from_secs(3600))).await);
+    drop(billing.declare(Declaration::default().keep_outcomes(Duration::from_secs(3600))).await?);
     let shipping = group(&client, "orders", "shipping", Policy::default()).await?;
     let loyalty = group(&client, "orders", "loyalty", by_customer()).await?;
     let analytics = group(&client, "clicks", "analytics", Policy::default()).await?;

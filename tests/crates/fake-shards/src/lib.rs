@@ -91,6 +91,7 @@ impl FakeShards {
             cluster: ClusterId(7),
             node: NodeId(1),
             ready: true,
+            format: Format::NEWEST,
             ..NodeStatus::default()
         };
         Self {

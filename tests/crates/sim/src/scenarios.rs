@@ -51,7 +51,7 @@ mod zones;
 use std::panic::resume_unwind;
 use std::time::Duration;
 
-use base::{EntryId, Feature, Format, NodeId, ShardId};
+use base::{EntryId, Format, NodeId, ShardId};
 use bytes::Bytes;
 use shard_api::{AdminError, ClusterView, Members, NodeError, ShardStatus, Shards};
 use shards::{Reads, ShardService};
@@ -93,12 +93,6 @@ fn options(seed: u64) -> Options {
         faults_every: Duration::ZERO,
         kinds: Vec::new(),
     }
-}
-
-/// The last released format that lacks a feature.
-fn format_before(feature: Feature) -> Format {
-    let released = [16u32, 15, 14, 13, 12, 11, 7, 1].map(Format::of);
-    released.into_iter().find(|format| !format.has(feature)).expect("the first release lacks it")
 }
 
 /// Makes nodes keep so little of the journal that a node which was away for seconds needs a
@@ -211,11 +205,11 @@ impl Cluster {
         process.gate.run(call(&process.node)).await
     }
 
-    /// Sets the format, and waits until every node has adopted and reported it.
-    async fn use_format(&self, format: Format) {
-        assert!(self.call(NodeId(1), async |node| node.force_format(format).await).await);
-        let has_it = |it: &Cluster| it.processes().all(|process| process.node.format() == format);
-        self.until("in that format", Duration::from_secs(5), has_it).await;
+    /// Waits until every node has adopted the format of a new cluster, and has sent its report.
+    async fn wait_for_reports(&self) {
+        let has_it =
+            |it: &Cluster| it.processes().all(|process| process.node.format() == Format::NEWEST);
+        self.until("in the newest format", Duration::from_secs(5), has_it).await;
         sleep(Duration::from_secs(1)).await;
     }
 

@@ -1,4 +1,4 @@
-//! A released version's store with more history than the budget: after the upgrade the history moves to the archive,
+//! A released version's store with more history than the budget: the history moves to the archive,
 //! the store's file becomes small, and every tool reads the archive.
 
 use std::collections::BTreeMap;
@@ -14,14 +14,14 @@ use tests::shell::printed;
 use tests::timeouts::HANG_LIMIT;
 use tests::{test_size, wait};
 
-use crate::versions::released::{SECOND, Stored};
+use crate::versions::released::{RELEASES, Stored};
 
 const MIB: u64 = 1 << 20;
 const ENTRY_BYTES: u64 = 8 << 10;
 
 /// With small checkpoints, the last entries don't wait for a timer to reach the store.
 const SETTINGS: &str =
-    "\n[archive]\nafter_bytes = \"1MiB\"\n[checkpoint]\ndirty_bytes = \"256KiB\"\n";
+    "\n[archive]\nafter_bytes = \"1TiB\"\n[checkpoint]\ndirty_bytes = \"256KiB\"\n";
 
 /// Three times the budget and the stored cluster's other state, plus the least slack.
 const SMALL_FILE_BYTES: u64 = 10 * MIB;
@@ -113,7 +113,7 @@ fn kill_when(cluster: &mut Cluster, what: &str, holds: impl Fn(&Path) -> bool) {
 #[test]
 #[ignore = "needs Python and libfaketime"]
 fn history_leaves_a_released_store_despite_kills_and_every_tool_reads_the_archive() {
-    let stored = Stored::unpack(SECOND);
+    let stored = Stored::unpack(RELEASES[1]);
     let mut cluster = stored.cluster();
     for node in &cluster.nodes {
         edit(&node.file, |text| format!("{text}{SETTINGS}")).unwrap();
@@ -124,11 +124,13 @@ fn history_leaves_a_released_store_despite_kills_and_every_tool_reads_the_archiv
     cluster.client(0).ask_all((1..=entries_count()).map(append)).unwrap();
     let are_large = || dirs.iter().all(|dir| store_bytes(dir) > entries_count() * ENTRY_BYTES);
     wait::until_true("the history in every store", HANG_LIMIT, are_large).unwrap();
-    assert!(dirs.iter().all(|dir| archive_files(dir).is_empty()), "the old format has no archive");
+    assert!(dirs.iter().all(|dir| archive_files(dir).is_empty()));
 
-    let nodes = cluster.nodes.iter().map(|node| format!("--node={}", node.grpc()));
-    let nodes: Vec<String> = nodes.collect();
-    said(&["upgrade", "finish", &nodes[0], &nodes[1], &nodes[2]], 0);
+    cluster.stop().unwrap();
+    for node in &mut cluster.nodes {
+        edit(&node.file, |text| text.replace("1TiB", "1MiB")).unwrap();
+        node.start().unwrap();
+    }
     kill_when(&mut cluster, "the first file", |dir| !archive_files(dir).is_empty());
     // A busy machine may let the whole copy pass between two looks.
     kill_when(&mut cluster, "a copy", |dir| dir.join("store.copy").exists() || is_small(dir));

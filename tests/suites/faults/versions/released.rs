@@ -1,5 +1,6 @@
 //! The released versions: their programs, the data that they stored, and what they answered for it.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,45 +16,40 @@ use tests::shell::printed;
 const STORED_PORT: u16 = 26_000;
 
 /// A released version.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) struct Release {
-    commit: &'static str,
+    pub(crate) commit: &'static str,
     /// A Unix time at most an hour after its stored cluster was written.
     stored_at_seconds: i64,
 }
 
-/// Format 1.
-pub(crate) const FIRST: Release = Release { commit: "0deac5c", stored_at_seconds: 1_797_899_400 };
-/// Format 7.
-pub(crate) const SECOND: Release = Release { commit: "f68b2b6", stored_at_seconds: 1_798_361_400 };
-/// Format 11.
-pub(crate) const THIRD: Release = Release { commit: "6af96ef", stored_at_seconds: 1_798_550_400 };
-/// Format 12.
-pub(crate) const FOURTH: Release = Release { commit: "0277910", stored_at_seconds: 1_798_630_400 };
-/// Format 13.
-pub(crate) const FIFTH: Release = Release { commit: "89930e3", stored_at_seconds: 1_798_720_600 };
-/// Format 14.
-pub(crate) const SIXTH: Release = Release { commit: "3a98da2", stored_at_seconds: 1_798_792_000 };
-/// Format 15. Its time is right after the last write, since numbered request ids expire after ten minutes.
-pub(crate) const SEVENTH: Release = Release { commit: "e4b3211", stored_at_seconds: 1_798_894_300 };
-/// Format 16. Its time is right after the last write, too.
-pub(crate) const EIGHTH: Release = Release { commit: "c6baad6", stored_at_seconds: 1_799_040_725 };
-/// Format 17. Its time is right after the last write, too.
-pub(crate) const NINTH: Release = Release { commit: "7246cda", stored_at_seconds: 1_799_170_807 };
+/// All releases, the oldest first. From the seventh on, the time is right after the last write, since numbered request ids
+/// expire after ten minutes.
+pub(crate) const RELEASES: [Release; 9] = [
+    Release { commit: "0deac5c", stored_at_seconds: 1_797_899_400 },
+    Release { commit: "f68b2b6", stored_at_seconds: 1_798_361_400 },
+    Release { commit: "6af96ef", stored_at_seconds: 1_798_550_400 },
+    Release { commit: "0277910", stored_at_seconds: 1_798_630_400 },
+    Release { commit: "89930e3", stored_at_seconds: 1_798_720_600 },
+    Release { commit: "3a98da2", stored_at_seconds: 1_798_792_000 },
+    Release { commit: "e4b3211", stored_at_seconds: 1_798_894_300 },
+    Release { commit: "c6baad6", stored_at_seconds: 1_799_040_725 },
+    Release { commit: "7246cda", stored_at_seconds: 1_799_170_807 },
+];
+
+/// The only release whose program forms a cluster with this one.
+pub(crate) const PREVIOUS: Release = RELEASES[RELEASES.len() - 1];
 
 impl Release {
+    /// The directory with the clusters that the release has stored.
+    pub(crate) fn files(self) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("data/released").join(self.commit)
+    }
+
     /// The program, which `scripts/test --all` builds into the directory `WEIR_TEST_RELEASED`.
     pub(crate) fn program(self) -> PathBuf {
         let dir = std::env::var_os("WEIR_TEST_RELEASED").expect("`scripts/test --all` sets it");
         Path::new(&dir).join(self.commit).join("weir")
-    }
-
-    /// Those of `releases` whose programs this run has built, and names in `WEIR_TEST_COMMITS`.
-    pub(crate) fn chosen(releases: &[Self]) -> impl Iterator<Item = Self> {
-        let commits = std::env::var("WEIR_TEST_COMMITS").expect("`scripts/test --all` sets it");
-        let chosen = Vec::from_iter(releases.iter().filter(|it| commits.contains(it.commit)));
-        assert!(!chosen.is_empty(), "this test needs another release than {commits}");
-        chosen.into_iter().copied()
     }
 }
 
@@ -70,7 +66,7 @@ fn json(value: &Value) -> Json {
 }
 
 /// Sends the request that a recorded reply's name stands for, such as `range KEY`.
-fn reply_to(client: &mut Client, name: &str) -> Json {
+pub(crate) fn reply_to(client: &mut Client, name: &str) -> Json {
     let bytes = |text: &str| text.chars().map(|one| one as u8).collect::<Vec<u8>>();
     let words: Vec<Vec<u8>> = name.split(' ').map(bytes).collect();
     let key = words.get(1).cloned().unwrap_or_default();
@@ -126,7 +122,7 @@ fn reply_to(client: &mut Client, name: &str) -> Json {
 }
 
 /// Recorded replies by their names.
-type Replies = serde_json::Map<String, Json>;
+pub(crate) type Replies = serde_json::Map<String, Json>;
 
 fn check(cluster: &Cluster, replies: &Replies) {
     let mut checked = 0;
@@ -141,9 +137,18 @@ fn check(cluster: &Cluster, replies: &Replies) {
     assert!(checked > 30 * cluster.nodes.len(), "{checked}");
 }
 
+/// Runs Python's `tarfile`, which needs no further program for xz, in `dir`.
+pub(crate) fn run_tar(dir: &Path, mode: &str, archive: &Path, names: &[&str]) {
+    let python = std::env::var("WEIR_TEST_PYTHON").unwrap_or_else(|_| "python3".into());
+    let mut command = Command::new(python);
+    command.current_dir(dir).args(["-m", "tarfile", mode]).arg(archive).args(names);
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
 /// The data directories that a released version has stored, and what it answered.
 pub(crate) struct Stored {
-    release: Release,
+    stored_at_seconds: i64,
     dir: tempfile::TempDir,
     want: Replies,
     /// The replies at the time of the backup, which lacks the last writes of some releases.
@@ -153,19 +158,20 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
+    /// The cluster that has used all features of a release, with its backups.
     pub(crate) fn unpack(release: Release) -> Self {
+        Self {
+            stored_at_seconds: release.stored_at_seconds,
+            ..Self::of_archive(&release.files().join("data.tar.xz"))
+        }
+    }
+
+    /// The cluster in an archive. Its time is that of the recorded replies.
+    pub(crate) fn of_archive(archive: &Path) -> Self {
         let ports = Ports::take_at(STORED_PORT).unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let files =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("data/released").join(release.commit);
-        let python = std::env::var("WEIR_TEST_PYTHON").unwrap_or_else(|_| "python3".into());
-        let unpack = ["-m", "tarfile", "-e"].map(str::to_owned);
-        let unpacked = Command::new(python)
-            .args(unpack)
-            .args([&files.join("data.tar.xz"), dir.path()])
-            .output()
-            .unwrap();
-        assert!(unpacked.status.success(), "{unpacked:?}");
+        run_tar(dir.path(), "-e", archive, &["."]);
+        let stored_at_seconds = dir.path().join("want.json").metadata().unwrap().mtime();
         let read = |name| -> Option<Replies> {
             let text = std::fs::read_to_string(dir.path().join(name)).ok()?;
             Some(serde_json::from_str(&text).unwrap())
@@ -173,17 +179,22 @@ impl Stored {
         let want = read("want.json").unwrap();
         let want_of_backup = read("want-backup.json").unwrap_or_else(|| want.clone());
         let clocks = Clocks::find().expect("tests/runner/fault-tools.sh installs it");
-        Self { release, dir, want, want_of_backup, clocks, _ports: ports }
+        Self { stored_at_seconds, dir, want, want_of_backup, clocks, _ports: ports }
+    }
+
+    /// The stored nodes, with the machine's clock.
+    pub(crate) fn nodes(&self) -> Cluster {
+        Cluster::of_files(self.dir.path(), STORED_PORT, 3)
     }
 
     pub(crate) fn cluster(&self) -> Cluster {
-        let mut cluster = Cluster::of_files(self.dir.path(), STORED_PORT, 3);
+        let mut cluster = self.nodes();
         self.set_clocks_back(&mut cluster);
         cluster
     }
 
     /// The backup that the released version made of the stored cluster.
-    pub(crate) fn backup(&self) -> PathBuf {
+    fn backup(&self) -> PathBuf {
         self.dir.path().join("backup")
     }
 
@@ -209,28 +220,24 @@ impl Stored {
             ["env"].into_iter().chain(variables.iter().map(String::as_str)).collect();
         cluster.nodes.iter_mut().for_each(|node| node.run_under(&program));
         let now_seconds = base::SystemClock.wall_ms().cast_signed() / 1000;
-        self.clocks.set(0, self.release.stored_at_seconds - now_seconds).unwrap();
+        self.clocks.set(0, self.stored_at_seconds - now_seconds).unwrap();
     }
 
     pub(crate) fn check(&self, cluster: &Cluster) {
         check(cluster, &self.want);
     }
 
-    /// Checks restores of the backup, of the repository and of stopped nodes. Then starts and checks the
-    /// stored cluster.
-    pub(crate) fn check_backups_and_start(&self) -> Cluster {
-        for backup in [self.backup(), self.repository()] {
-            check(&self.restore(&backup, &Options::one_node()), &self.want_of_backup);
+    /// Checks restores of stopped nodes, and of the backup and the repository, which the first releases lack.
+    pub(crate) fn check_backups(&self) {
+        let backups = [("backup", self.backup()), ("repository", self.repository())];
+        for (_, backup) in backups.iter().filter(|(name, _)| self.dir.path().join(name).exists()) {
+            check(&self.restore(backup, &Options::one_node()), &self.want_of_backup);
         }
         self.check_backup_of_stopped_nodes();
-        let mut cluster = self.cluster();
-        cluster.start_all().unwrap();
-        self.check(&cluster);
-        cluster
     }
 
     /// Restores a backup of two directories, which no newer program has opened yet.
-    pub(crate) fn check_backup_of_stopped_nodes(&self) {
+    fn check_backup_of_stopped_nodes(&self) {
         let path = |name| self.dir.path().join(name).display().to_string();
         let [backup, one, other] = ["rescued", "node-1", "node-3"].map(path);
         let made = run(&["backup", &backup, "--data-dir", &one, "--data-dir", &other]).unwrap();

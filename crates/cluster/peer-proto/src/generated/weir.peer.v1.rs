@@ -445,7 +445,7 @@ pub struct Frame {
     /// The sender is stopping and accepts no leadership.
     #[prost(bool, tag = "9")]
     pub leaving: bool,
-    /// The sender's disk is full if `disk_free` is less than this. Unset before format 11: then
+    /// The sender's disk is full if `disk_free` is less than this. If it is unset,
     /// the receiver's own limit counts.
     #[prost(fixed64, optional, tag = "10")]
     pub disk_free_min: ::core::option::Option<u64>,
@@ -471,7 +471,7 @@ pub struct Greeting {
     /// unreachable.
     #[prost(bool, tag = "7")]
     pub beats: bool,
-    /// The address at which the sender is reached now, from format 12 on. A node that dials the sender
+    /// The address at which the sender is reached now. A node that dials the sender
     /// in vain tries it next.
     #[prost(string, optional, tag = "8")]
     pub address: ::core::option::Option<::prost::alloc::string::String>,
@@ -608,7 +608,7 @@ pub mod peers_client {
             self.inner.streaming(req, path, codec).await
         }
         /// Says which cluster the answering node belongs to. Unlike Talk, it is open to the nodes of other
-        /// clusters. From format 14 on.
+        /// clusters.
         pub async fn get_affiliation(
             &mut self,
             request: impl tonic::IntoRequest<super::AffiliationRequest>,
@@ -659,7 +659,7 @@ pub mod peers_server {
             request: tonic::Request<tonic::Streaming<super::Frame>>,
         ) -> std::result::Result<tonic::Response<Self::TalkStream>, tonic::Status>;
         /// Says which cluster the answering node belongs to. Unlike Talk, it is open to the nodes of other
-        /// clusters. From format 14 on.
+        /// clusters.
         async fn get_affiliation(
             &self,
             request: tonic::Request<super::AffiliationRequest>,

@@ -1,29 +1,17 @@
 //! A store with bundles shows the same parts as one without.
 
-use base::{Entropy, Format, SeededEntropy};
-use shard_api::format;
+use base::{Entropy, SeededEntropy};
 use store::Memory;
 use streams::id::{BlockNumber, StreamNumber};
-use topology::Meta;
 
 use super::*;
 
-const BUNDLES: Format = Feature::Bundles.since();
-
 const SHARD: ShardId = ShardId(1);
 
-fn set_format(used: &InUse, format: Format) {
-    let mut meta = Meta::default();
-    meta.apply(format::command(format));
-    used.follow(&meta).unwrap();
-}
-
 /// A store with bundles, and the store below it.
-fn bundled(format: Format) -> (Bundled, Memory) {
+fn bundled() -> (Bundled, Memory) {
     let below = Memory::new();
-    let used = InUse::default();
-    set_format(&used, format);
-    (Bundled::new(Arc::new(below.clone()), used), below)
+    (Bundled::new(Arc::new(below.clone()), InUse::default()), below)
 }
 
 fn block(stream: u64, number: u64, bytes: usize) -> Part {
@@ -43,7 +31,7 @@ fn keys(store: &dyn Store) -> Vec<Bytes> {
 
 #[test]
 fn bundles_have_the_documented_bytes() {
-    let (store, below) = bundled(BUNDLES);
+    let (store, below) = bundled();
     let blocks = [block(2, 4, 1), block(2, 5, 2), block(2, 6, 0)];
     save(&store, &blocks, Vec::new(), Vec::new());
     save(&store, &[], vec![blocks[1].key.clone()], Vec::new());
@@ -55,16 +43,8 @@ fn bundles_have_the_documented_bytes() {
 }
 
 #[test]
-fn no_bundle_is_written_before_the_format_allows_it() {
-    let (store, below) = bundled(Format::FIRST);
-    let blocks: Vec<Part> = (0..20).map(|number| block(1, number, 100)).collect();
-    save(&store, &blocks, Vec::new(), Vec::new());
-    assert_eq!(keys(&below), blocks.into_iter().map(|part| part.key).collect::<Vec<_>>());
-}
-
-#[test]
 fn eight_full_blocks_make_one_part_that_goes_with_the_last_of_them() {
-    let (store, below) = bundled(BUNDLES);
+    let (store, below) = bundled();
     let blocks: Vec<Part> = (0..16).map(|number| block(1, number, 4096)).collect();
     save(&store, &blocks, Vec::new(), Vec::new());
     assert_eq!(keys(&below).len(), 2);
@@ -77,7 +57,7 @@ fn eight_full_blocks_make_one_part_that_goes_with_the_last_of_them() {
 
 #[test]
 fn pages_of_parts_pass_over_bundles_and_never_show_one() {
-    let (store, _) = bundled(BUNDLES);
+    let (store, _) = bundled();
     let other = Part { key: Bytes::from_static(b"t"), value: Bytes::new() };
     let parts = [block(1, 0, 1), block(1, 1, 1), block(1, 2, 1), other.clone()];
     save(&store, &parts, Vec::new(), Vec::new());
@@ -89,7 +69,7 @@ fn pages_of_parts_pass_over_bundles_and_never_show_one() {
 
 #[test]
 fn the_rules_of_every_store_hold() {
-    store::conformance::all(|| Box::new(bundled(BUNDLES).0));
+    store::conformance::all(|| Box::new(bundled().0));
 }
 
 /// The parts of a random checkpoint. `next` has the number of each stream's next block.
@@ -128,19 +108,18 @@ fn random_checkpoints_show_the_same_parts_as_without_bundles() {
     for seed in 0..30 {
         let entropy = SeededEntropy::new(seed);
         let plain = Memory::new();
-        let (store, below) = bundled(Format::FIRST);
+        let (store, below) = bundled();
         let mut next = [0; 3];
         let mut written = Vec::<Bytes>::new();
         for checkpoint in 0..8 {
-            if checkpoint == 1 {
-                set_format(&store.format, BUNDLES);
-            }
+            // The first release has stored its blocks one by one.
+            let writer: &dyn Store = if checkpoint == 0 { &below } else { &store };
             let one_of = 1 + entropy.below(4);
             let removed: Vec<Bytes> =
                 written.iter().rev().filter(|_| entropy.below(one_of) == 0).cloned().collect();
             let dropped = (entropy.below(4) == 0).then(|| block(1, 0, 0).key.slice(..9));
             let parts = new_parts(&entropy, &mut next);
-            save(&store, &parts, removed.clone(), dropped.iter().cloned().collect());
+            save(writer, &parts, removed.clone(), dropped.iter().cloned().collect());
             save(&plain, &parts, removed, dropped.into_iter().collect());
             written.extend(parts.into_iter().map(|part| part.key));
             assert_same(&entropy, &store, &plain, &written);

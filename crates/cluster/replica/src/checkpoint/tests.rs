@@ -129,7 +129,7 @@ fn a_long_disk_shortage_cancels_snapshot_transfers() {
     let mut wait = |time| {
         process.clock.advance(time);
         process.settle();
-        reader.is_held()
+        reader.keeps_log()
     };
     assert!(wait(PURGE_EVERY));
     assert!(wait(SHORT_TIMEOUT / 2), "it has some time");
@@ -138,7 +138,7 @@ fn a_long_disk_shortage_cancels_snapshot_transfers() {
     let later = later.snapshot.reader().unwrap();
     process.clock.advance(SHORT_TIMEOUT / 2);
     process.settle();
-    assert!(later.is_held(), "the next one has its own time");
+    assert!(later.keeps_log(), "the next one has its own time");
 }
 
 #[test]

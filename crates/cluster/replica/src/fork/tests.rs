@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::{Entropy, EntryId, NodeId, SeededEntropy, SlotId, SystemClock, slot_of};
 use journal::{Committer, Journal};
 use openraft::EntryPayload;
-use shard_api::format::{self, InUse};
+use shard_api::format::InUse;
 use store::{Memory, Store};
 use streams::command::{
     Add, Command, DeliveryCommand, GroupCommand, GroupStart, Keep, KeyCommand, ReadFrom, ReadGroup,
@@ -17,7 +17,6 @@ use streams::query::Query;
 use streams::reply::Reply;
 use streams::split::SplitStep;
 use streams::{Batch, CommandRun, Origin, Texts};
-use topology::Meta;
 
 use super::*;
 use crate::bundles::Bundled;
@@ -57,7 +56,6 @@ fn open(
     memory: usize,
 ) -> (Arc<Replica<Data>>, Checkpointer) {
     let replica = Replica::open(Setup {
-        format: Default::default(),
         shard: OLD,
         journal: journal.clone(),
         store: store.clone(),
@@ -75,12 +73,8 @@ fn open(
 impl SplittingShard {
     /// With an odd seed, the archive has most blocks.
     fn new(seed: u64) -> Self {
-        let mut meta = Meta::default();
-        let in_use = InUse::default();
-        meta.apply(format::command(base::Format::NEWEST));
-        in_use.follow(&meta).unwrap();
         let storage = crate::rig::NodeStorage::new(seed);
-        let bundled = Arc::new(Bundled::new(Arc::new(Memory::new()), in_use));
+        let bundled = Arc::new(Bundled::new(Arc::new(Memory::new()), InUse::default()));
         let budget = if seed % 2 == 1 { 0 } else { u64::MAX };
         let store: Arc<dyn Store> = storage.archive(bundled, archive::Options::tiny(budget));
         let (journal, committer) = storage.journal();

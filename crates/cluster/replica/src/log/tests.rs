@@ -51,7 +51,6 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, CommitterGuard> for Builde
         let (journal, committer) = open(Arc::new(SimDisk::new(1)), Path::new("/journal"));
         let committer = std::thread::spawn(move || committer.run().unwrap());
         let replica = Replica::open(Setup {
-            format: Default::default(),
             shard: SHARD,
             journal: journal.clone(),
             store: Arc::new(Memory::new()),

@@ -17,10 +17,10 @@ const BULK_RUNNING_MAX: usize = 4;
 
 /// Where a node's blocking work runs. Clones share the limit.
 #[derive(Clone, Debug)]
-pub struct Offload(Place);
+pub struct Offload(Executor);
 
 #[derive(Clone, Debug)]
-enum Place {
+enum Executor {
     /// The blocking threads of the caller's runtime, with a permit for each running piece.
     Threads {
         permits: Arc<Semaphore>,
@@ -34,24 +34,24 @@ impl Offload {
     pub fn threads() -> Self {
         let permits = Arc::new(Semaphore::new(RUNNING_MAX));
         let bulk_permits = Arc::new(Semaphore::new(BULK_RUNNING_MAX));
-        Self(Place::Threads { permits, bulk_permits })
+        Self(Executor::Threads { permits, bulk_permits })
     }
 
     /// Runs work in the caller's task, so that a seed determines a simulation. Other tasks get a
     /// turn before and after it, as they would beside a thread.
     pub fn inline() -> Self {
-        Self(Place::Inline)
+        Self(Executor::Inline)
     }
 
     /// The `Offload` for snapshots and refills. It has a concurrency limit of its own, so that no query
     /// waits for their long pieces of work.
     pub fn bulk(&self) -> Self {
         match &self.0 {
-            Place::Threads { bulk_permits, .. } => {
+            Executor::Threads { bulk_permits, .. } => {
                 let bulk_permits = bulk_permits.clone();
-                Self(Place::Threads { permits: bulk_permits.clone(), bulk_permits })
+                Self(Executor::Threads { permits: bulk_permits.clone(), bulk_permits })
             }
-            Place::Inline => Self::inline(),
+            Executor::Inline => Self::inline(),
         }
     }
 
@@ -59,10 +59,10 @@ impl Offload {
     /// runtime, it is done at once.
     pub fn spawn(&self, work: impl FnOnce() + Send + 'static) {
         match &self.0 {
-            Place::Threads { permits, .. } if Handle::try_current().is_ok() => {
+            Executor::Threads { permits, .. } if Handle::try_current().is_ok() => {
                 drop(shard_api::tasks::spawn(run_on_thread(permits.clone(), work)));
             }
-            Place::Threads { .. } | Place::Inline => work(),
+            Executor::Threads { .. } | Executor::Inline => work(),
         }
     }
 
@@ -71,8 +71,8 @@ impl Offload {
     /// caller.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         match &self.0 {
-            Place::Threads { permits, .. } => run_on_thread(permits.clone(), work).await,
-            Place::Inline => {
+            Executor::Threads { permits, .. } => run_on_thread(permits.clone(), work).await,
+            Executor::Inline => {
                 tokio::task::yield_now().await;
                 let done = work();
                 tokio::task::yield_now().await;
@@ -128,7 +128,7 @@ mod tests {
         };
         let mut running = Box::pin(join_all((0..RUNNING_MAX).map(blocked)));
         assert!(running.as_mut().now_or_never().is_none());
-        let Place::Threads { permits, .. } = &offload.0 else { unreachable!() };
+        let Executor::Threads { permits, .. } = &offload.0 else { unreachable!() };
         assert_eq!(permits.available_permits(), 0);
         assert_eq!(offload.bulk().run(|| 5).await, 5, "transfers have a limit of their own");
         barrier.wait();

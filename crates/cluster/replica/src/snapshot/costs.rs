@@ -88,7 +88,6 @@ impl Node {
     fn start(storage: NodeStorage, budget_bytes: Option<u64>) -> Self {
         let store = open_store(&storage, budget_bytes);
         let replica = Replica::open(Setup {
-            format: Default::default(),
             shard: SHARD,
             journal: storage.journal().0,
             store: store.clone(),
@@ -125,7 +124,7 @@ impl Node {
         let mut inbox = self.inbox.clone().try_lock_owned().unwrap();
         inbox.open(&*self.store, 0).unwrap();
         let writer = SnapshotWriter::new(&self.replica.untyped()).with_inbox(inbox);
-        let writer = writer.keeping(blocks_of(&self.replica).unwrap()).unwrap();
+        let writer = writer.keeping(blocks_of(&self.replica).unwrap());
         let known = BlockRanges::decode(&writer.known_blocks().encode()).unwrap();
         let snapshot = pin_checkpoint(&from.replica.untyped()).unwrap().unwrap();
         (snapshot.snapshot.reader().unwrap().keeping(known), writer)

@@ -83,7 +83,7 @@ fn writer() -> SnapshotWriter {
     inbox.open(&*store, 0).unwrap();
     let inbox = Arc::new(tokio::sync::Mutex::new(inbox)).try_lock_owned().unwrap();
     let writer = SnapshotWriter::without_replica(store, SHARD, Offload::inline());
-    writer.with_inbox(inbox).keeping(BlockRanges::default()).unwrap()
+    writer.with_inbox(inbox).keeping(BlockRanges::default())
 }
 
 /// Whether the chunks are accepted as a snapshot.

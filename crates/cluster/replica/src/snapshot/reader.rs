@@ -62,7 +62,7 @@ impl SnapshotReader {
 
     /// Whether the log entries after the checkpoint are still kept. Without them the snapshot is
     /// useless.
-    pub fn is_held(&self) -> bool {
+    pub fn keeps_log(&self) -> bool {
         self.pinned.hold.index().is_some()
     }
 

@@ -10,8 +10,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use base::ShardId;
 use base::sum::crc32c_append;
-use base::{Feature, ShardId};
 use bytes::Bytes;
 use store::{CheckpointNumber, PUT_PARTS_MAX, Part, Store};
 use streams::{Block, block_of_part};
@@ -127,13 +127,10 @@ impl SnapshotWriter {
     }
 
     /// Allows the sender to omit blocks that this node already has: `old_blocks` from the old
-    /// checkpoint, and the blocks in the inbox, which must be open. Only a cluster with
-    /// [`Feature::Archive`] omits blocks.
-    pub fn keeping(mut self, old_blocks: BlockRanges) -> Result<Self, store::Error> {
-        // A node that was away may learn the format only later.
-        self.staged.target.store.raise_format(Feature::Archive.since())?;
+    /// checkpoint, and the blocks in the inbox, which must be open.
+    pub fn keeping(mut self, old_blocks: BlockRanges) -> Self {
         self.old_blocks = Some(old_blocks);
-        Ok(self)
+        self
     }
 
     /// The blocks that this node already has, which the sender may tell it to keep instead of sending

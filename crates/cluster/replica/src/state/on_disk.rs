@@ -54,7 +54,6 @@ fn open_with(store: Arc<dyn Store>, dir: &Path, cache_bytes: usize) -> Process {
     let cache = Arc::new(BlockCache::new(cache_bytes));
     let dirty = cache.clone();
     let replica = Replica::open(Setup {
-        format: Default::default(),
         shard: SHARD,
         journal: journal.clone(),
         store: store.clone(),

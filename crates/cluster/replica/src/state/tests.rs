@@ -153,7 +153,6 @@ impl Node {
         let opened = journal::open(disk, dir, options, &Witness::default());
         let (journal, mut committer) = opened.unwrap();
         let replica = Replica::open(Setup {
-            format: Default::default(),
             shard: SHARD,
             journal: journal.clone(),
             store: Arc::new(self.store.clone()),

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use base::NodeId;
 use base::planted::{Bug, is_planted};
-use base::{Feature, NodeId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::errors::Fatal;
@@ -108,9 +108,6 @@ impl Elector {
         ask_again: Duration,
     ) -> Result<Duration, Fatal<TypeConfig>> {
         let (timeout, lease) = self.times.election;
-        if !self.router.format.has(Feature::QuickElections) {
-            return Ok(lease);
-        }
         let Some(following) = self.following(group).await? else { return Ok(timeout) };
         if self.is_left_to_timer(following.silence) {
             return Ok(timeout);

@@ -2,7 +2,7 @@
 //! openraft assumes that every local log entry up to its commit index matches the leader's. It would
 //! acknowledge entries that it lacks, and install a snapshot over entries that only this replica has.
 //!
-//! The ids in each message are compared with the replica's [`TermHistory`]. From format 13 on, each new
+//! The ids in each message are compared with the replica's [`TermHistory`]. Each new
 //! leader is also asked for its own, which covers purged log entries and two leaders in one term.
 //!
 //! ```text
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use replica::runtime::types::{DecodeError, FieldReader, LogId, Vote};
@@ -86,9 +86,6 @@ impl HistoryCheck {
         let entries = append.entries.iter().map(|entry| entry.log_id);
         let ids = committed.into_iter().chain(append.prev_log_id).chain(entries);
         self.check_ids(group, append.vote, ids, committed)?;
-        if !self.router.format.has(Feature::TermHistories) {
-            return Ok(());
-        }
         if !self.agreed.initialized() {
             self.agreed.get_or_try_init(|| self.compare(group, leader)).await?;
         } else if sender == Sender::NewLeader {
@@ -111,10 +108,7 @@ impl HistoryCheck {
             return Ok(());
         }
         self.check_ids(group, vote, last.into_iter(), last)?;
-        if self.router.format.has(Feature::TermHistories) {
-            self.compare(group, leader_of(vote)).await?;
-        }
-        Ok(())
+        self.compare(group, leader_of(vote)).await
     }
 
     /// Classifies the sender of a message by its `vote`, and records the message unless the sender is deposed.

@@ -3,7 +3,7 @@
 //! reply is under way.
 //!
 //! The head of a request is a [`RefillRequest`]. The body of the first one has the ranges of the blocks that the peer
-//! has. A reply has chunks as its body, and no body after the last chunk. `Chunks` and `Renew` exist from format 11 on.
+//! has. A reply has chunks as its body, and no body after the last chunk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl Refills {
         if is_standby {
             reader.keep_no_log();
         }
-        if !reader.is_held() {
+        if !reader.keeps_log() {
             return Err(RefillRefusal::DiskSpaceLow);
         }
         if chunks.is_empty() {

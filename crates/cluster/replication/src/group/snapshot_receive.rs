@@ -185,7 +185,7 @@ fn open_keeping(
     position: u64,
 ) -> Result<SnapshotWriter, store::Error> {
     inbox.open(&*replica.store, position)?;
-    SnapshotWriter::new(replica).with_inbox(inbox).keeping(blocks_of(replica)?)
+    Ok(SnapshotWriter::new(replica).with_inbox(inbox).keeping(blocks_of(replica)?))
 }
 
 impl IncomingSnapshots {

@@ -2,18 +2,18 @@
 //! next chunks are read while a call is under way. The snapshot is never whole in memory.
 //!
 //! ```text
-//! begin   head: vote and position      body: from format 11 on, the byte 1
-//!         reply's body: from format 11 on, the ranges of the blocks that the follower has
+//! begin   head: vote and position      body: for a data shard, the byte 1
+//!         reply's body: for a data shard, the ranges of the blocks that the follower has
 //! chunk   head: number of the call u64 body: chunks
 //! end     head: vote and position      reply: the follower's vote
 //! ```
-//! From format 11 on, the follower may reply to a begin or a chunk with the head 1: it is still busy,
+//! For a data shard, the follower may reply to a begin or a chunk with the head 1: it is still busy,
 //! and the call is to be repeated.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::join;
 use openraft::errors::{NetworkError, StreamingError, Unreachable};
@@ -61,7 +61,7 @@ pub(crate) async fn send(
     if router.is_standby(peer) {
         reader.keep_no_log();
     }
-    let keeps_blocks = router.format.has(Feature::Archive);
+    let keeps_blocks = !replica.shard().is_meta();
     let follower = Follower { router, peer, replica, keeps_blocks };
     let known = follower.begin(head.clone()).await?;
     let reader = follower.send_all(reader.keeping(known)).await?;
@@ -79,7 +79,7 @@ struct Follower<'a> {
     peer: NodeId,
     /// This node's replica.
     replica: &'a Replica,
-    /// Whether the cluster's format lets the follower keep the blocks that it already has.
+    /// Whether the follower keeps the blocks that it already has. The meta group has none.
     keeps_blocks: bool,
 }
 
@@ -102,7 +102,7 @@ impl Follower<'_> {
         let mut number = 0;
         let (mut reader, mut chunks) = reader.read(count).await.map_err(|it| network(&it))?;
         while !chunks.is_empty() {
-            if !reader.is_held() {
+            if !reader.keeps_log() {
                 let error =
                     NetworkError::from_string("disk space is low: a later snapshot will be sent");
                 return Err(StreamingError::Network(error));

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use replica::machine::data::StateMemory;
 use streams::Headroom;
@@ -65,11 +65,8 @@ impl MemoryGauge {
     }
 
     /// The memory available to a shard that this node leads. Every voter must apply every log entry, so the
-    /// fullest connected voter sets the limit. `None` while the cluster's format has no memory limits.
-    pub(crate) fn headroom(&self, voters: impl Fn() -> Vec<NodeId>) -> Option<Headroom> {
-        if !self.router.format.has(Feature::MemoryLimits) {
-            return None;
-        }
+    /// fullest connected voter sets the limit.
+    pub(crate) fn headroom(&self, voters: impl Fn() -> Vec<NodeId>) -> Headroom {
         // The room below the next level decides, since that below each earlier one is 0.
         let room = |it: &NodeMemory| {
             (
@@ -90,12 +87,12 @@ impl MemoryGauge {
         let (node, memory) = connected.min_by_key(|(_, it)| room(it)).unwrap_or((self.me, own));
         let log_entry_bytes = (memory.room_below(Short) / ENTRIES_PART_OF_ROOM)
             .max(memory.limit_bytes / ENTRIES_PART_OF_LIMIT);
-        Some(Headroom {
+        Headroom {
             node,
             memory,
             log_entry_bytes: log_entry_bytes / self.state.machines_count() as u64,
             is_disk_full: self.is_a_disk_full(voters),
-        })
+        }
     }
 
     /// Whether this node or a connected voter has too little disk space for appends.

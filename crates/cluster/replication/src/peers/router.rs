@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::{Clock, ClusterId, Feature, Format, Incarnation, NodeId, ShardId, majority_of};
+use base::{Clock, ClusterId, Format, Incarnation, NodeId, ShardId, majority_of};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use shard_api::format::{InUse, UnsupportedFormat};
@@ -405,11 +405,11 @@ impl LinkHandler for Router {
         }
         let known = Format::of(greeting.format);
         self.peers.lock().entry(from).or_default().record_greeting(known, self.clock.monotonic());
-        let used = self.format.get();
-        if known < used {
-            return Err(Rejection::OldProgram { peer: from, used, known });
+        match self.format.get() {
+            used if known >= used => Ok(()),
+            Format::OLDEST => Err(Rejection::TooOldProgram(from)),
+            used => Err(Rejection::OldProgram { peer: from, used, known }),
         }
-        Ok(())
     }
 
     fn affiliation(&self) -> Affiliation {
@@ -419,19 +419,15 @@ impl LinkHandler for Router {
 
     fn envelope(&self, peer: NodeId) -> Envelope {
         let me = self.me();
-        let disk_free_min = self.disk_free_min.get().copied();
-        let tells_limit = self.format.has(Feature::FullDiskYields);
-        // Earlier programs would hand leaderships back to a full node, but not to one that leaves.
-        let declines = !tells_limit && disk_free_min.is_some_and(|min| self.disk_free() < min);
         Envelope {
             cluster: me.cluster,
             from: me.node,
             to: peer,
             clock_ms: self.clock.wall_ms(),
             disk_free: self.disk_free(),
-            disk_free_min: disk_free_min.filter(|_| tells_limit),
+            disk_free_min: self.disk_free_min.get().copied(),
             pressed: self.pressed.load(Ordering::Relaxed),
-            leaving: self.leaving.load(Ordering::Relaxed) || declines,
+            leaving: self.leaving.load(Ordering::Relaxed),
         }
     }
 

@@ -10,8 +10,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::NodeId;
 use base::planted::{Bug, is_planted};
-use base::{Feature, NodeId};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -71,9 +71,6 @@ impl Barrier {
     pub(crate) async fn pass(&self) -> Result<Position, RequestError> {
         if self.reads == Reads::Lease {
             return self.position().await;
-        }
-        if !self.router.format.has(Feature::ReadsByTerm) {
-            return confirm_by_heartbeat(&self.group).await;
         }
         let position = self.position().await?;
         self.ask_voters(position.term).await?;

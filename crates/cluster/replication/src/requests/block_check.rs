@@ -6,9 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::Archive;
-use base::Feature;
 use replica::machine::data::Proposing;
-use shard_api::format::InUse;
 use streams::command::{Add, Command};
 use streams::id::StreamNumber;
 use streams::{Batch, Unapplied, lost_with_part};
@@ -28,7 +26,6 @@ const RETRY: Duration = Duration::from_millis(100);
 pub struct BlockCheck {
     group: DataGroup,
     archive: Arc<Archive>,
-    format: InUse,
     /// The effects of each log entry that is proposed but not yet applied, oldest first.
     in_flight: VecDeque<Unapplied>,
     /// `None` while the shard has no known damage.
@@ -36,7 +33,7 @@ pub struct BlockCheck {
 }
 
 /// The position of a client's request within a log entry.
-struct Place {
+struct RequestPosition {
     run: usize,
     command: usize,
     /// The index of the append within a `Command::AddEach`, whose appends are checked separately. `None` for
@@ -44,7 +41,7 @@ struct Place {
     append: Option<usize>,
 }
 
-impl Place {
+impl RequestPosition {
     fn refuse(self, batch: &mut Batch) {
         match (&mut batch.runs[self.run].commands[self.command], self.append) {
             (Command::AddEach(appends), Some(append)) => appends.mark_damaged(append),
@@ -54,16 +51,15 @@ impl Place {
 }
 
 impl BlockCheck {
-    pub fn new(group: DataGroup, archive: Arc<Archive>, format: InUse) -> Self {
-        Self { group, archive, format, in_flight: VecDeque::new(), waits_until: None }
+    pub fn new(group: DataGroup, archive: Arc<Archive>) -> Self {
+        Self { group, archive, in_flight: VecDeque::new(), waits_until: None }
     }
 
     /// Replaces each command that needs a lost block by [`Command::Damaged`]. Every log entry must
     /// be checked, and later [finished](BlockCheck::finished).
     pub(crate) async fn refuse_lost(&mut self, batch: &mut Batch) {
         let mut commands = batch.runs.iter().flat_map(|run| &run.commands);
-        let is_needed =
-            self.format.has(Feature::WriteOffs) && commands.any(Command::may_read_blocks);
+        let is_needed = commands.any(Command::may_read_blocks);
         loop {
             let Some(damaged) = is_needed.then(|| self.damaged_streams()).flatten() else {
                 return self.in_flight.push_back(Unapplied::default());
@@ -91,7 +87,11 @@ impl BlockCheck {
 
     /// Returns the positions of the commands that need a lost block, and the effects of the batch's commands
     /// for the checks of later log entries.
-    fn check(&mut self, batch: &Batch, damaged: BTreeSet<StreamNumber>) -> (Vec<Place>, Unapplied) {
+    fn check(
+        &mut self,
+        batch: &Batch,
+        damaged: BTreeSet<StreamNumber>,
+    ) -> (Vec<RequestPosition>, Unapplied) {
         if damaged.is_empty() {
             self.waits_until = None;
         }
@@ -113,13 +113,16 @@ impl BlockCheck {
             for (at, command) in commands.iter().enumerate().filter(|(_, it)| it.may_read_blocks())
             {
                 let Command::AddEach(appends) = command else {
-                    check(command, Place { run, command: at, append: None });
+                    check(command, RequestPosition { run, command: at, append: None });
                     continue;
                 };
                 for (append, key, trim) in appends.trims() {
                     // Which blocks a trim reads doesn't depend on the fields.
                     let alone = Add { key: key.clone(), trim: Some(trim), ..Add::default() };
-                    check(&Command::Add(alone), Place { run, command: at, append: Some(append) });
+                    check(
+                        &Command::Add(alone),
+                        RequestPosition { run, command: at, append: Some(append) },
+                    );
                 }
             }
         }

@@ -1,17 +1,15 @@
 //! Answers group reads that find nothing, or no group, without a log entry: the leader only
 //! confirms with a majority that it still leads. These reads have sequence numbers all the same, so
-//! their gateway's next log entry declares the numbers as skipped ([`streams::State::skip`]). This
-//! needs a cluster of format 7. A read that delivers a stream entry or creates a consumer is always
-//! proposed.
+//! their gateway's next log entry declares the numbers as skipped ([`streams::State::skip`]).
+//! A read that delivers a stream entry or creates a consumer is always proposed.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use replica::runtime::types::RunReply;
-use shard_api::format::InUse;
 use streams::command::{Command, DeliveryCommand, ReadGroup};
 use streams::error::Refusal;
 use streams::query::Query;
@@ -33,7 +31,6 @@ pub struct EmptyReads {
     group: DataGroup,
     clock: Arc<LeaderClock>,
     barrier: Arc<Barrier>,
-    format: InUse,
     round: Option<Round>,
     /// The runs that the current round confirms.
     confirming: Vec<QueuedRun>,
@@ -49,17 +46,11 @@ pub struct EmptyReads {
 }
 
 impl EmptyReads {
-    pub fn new(
-        group: DataGroup,
-        clock: Arc<LeaderClock>,
-        barrier: Arc<Barrier>,
-        format: InUse,
-    ) -> Self {
+    pub fn new(group: DataGroup, clock: Arc<LeaderClock>, barrier: Arc<Barrier>) -> Self {
         Self {
             group,
             clock,
             barrier,
-            format,
             round: None,
             confirming: Vec::new(),
             waiting: Vec::new(),
@@ -148,7 +139,7 @@ impl EmptyReads {
     /// kept.
     fn empty_replies(&self, run: &CommandRun, before: u64) -> Option<Vec<Reply<Entry>>> {
         // The number of a read session must be used up in the log: another leader may still propose it.
-        if !self.format.has(Feature::SkippedNumbers) || run.origin.read_session.is_some() {
+        if run.origin.read_session.is_some() {
             return None;
         }
         let reads = run.commands.iter().map(|command| match command {
@@ -181,9 +172,7 @@ impl EmptyReads {
     /// Whether a run that is about to be proposed skips sequence numbers. Everything that its
     /// gateway sent before must be applied.
     pub fn skips(&self, run: &CommandRun) -> bool {
-        self.format.has(Feature::SkippedNumbers)
-            && run.first <= self.answered(run)
-            && run.first > self.last_applied(run) + 1
+        run.first <= self.answered(run) && run.first > self.last_applied(run) + 1
     }
 
     /// The run's gateway has the replies to all commands below this number, or they are in transit.

@@ -46,7 +46,6 @@ pub mod codec;
 mod cold;
 mod collecting;
 pub mod handle;
-pub(crate) mod legacy;
 mod own_replica;
 mod reads;
 mod reply_memory;
@@ -343,7 +342,6 @@ impl Gateway {
         let most = to_index(self.sending_end() - first);
         let mut commands = Vec::with_capacity(most);
         let mut bytes = 0;
-        let format = self.setup.router.format.get();
         for write in self.writes.iter_mut().skip(from).take(most) {
             if bytes >= MESSAGE_BYTES {
                 break;
@@ -357,7 +355,7 @@ impl Gateway {
             if write.turn.refusal().is_some() {
                 write.expire();
             }
-            write.fit_reply(&self.setup.memory, format);
+            write.fit_reply(&self.setup.memory);
             write.uncertain_sends += 1;
             write.attempt = self.attempt;
             let is_withdrawn = !write.send_state.begin_send();

@@ -10,7 +10,7 @@ use crate::peers::memory::MemoryGauge;
 /// Checks the runs of one log entry, before the leader proposes it.
 pub(crate) struct MemoryCheck<'a> {
     group: &'a DataGroup,
-    headroom: Option<Headroom>,
+    headroom: Headroom,
     /// The approximate memory that the commands checked so far add to the state.
     bytes: u64,
 }
@@ -23,7 +23,7 @@ impl<'a> MemoryCheck<'a> {
     /// Whether the commands checked so far exceed the log entry's memory budget. Further commands should then
     /// wait for the next log entry.
     pub(crate) fn is_spent(&self) -> bool {
-        self.headroom.is_some_and(|it| self.bytes > it.log_entry_bytes)
+        self.bytes > self.headroom.log_entry_bytes
     }
 
     /// Shortens the claims of a run to what its gateway can take. A node without a replica can't do that itself.
@@ -42,11 +42,10 @@ impl<'a> MemoryCheck<'a> {
     /// budget is exceeded. The gateway gets no reply to the removed commands, and sends them again.
     pub(crate) fn restrict(&mut self, run: &mut CommandRun) {
         run.restrictions.clear();
-        let Some(headroom) = self.headroom else { return };
         let mut admitted_count = 0;
         self.group.replica.with(|data| {
             for (sequence, command) in (run.first..).zip(&run.commands) {
-                let verdict = data.state().judge(command, &headroom);
+                let verdict = data.state().judge(command, &self.headroom);
                 run.restrictions.extend(verdict.restriction.map(|it| (sequence, it)));
                 self.bytes += verdict.bytes;
                 admitted_count += 1;

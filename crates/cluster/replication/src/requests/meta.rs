@@ -10,7 +10,7 @@ use replica::meta::view;
 use replica::runtime::types::Proposal;
 use shard_api::problem::STANDBY_LAG_MAX;
 use shard_api::{AdminError, ProposeError, Unavailable, Unreached, format};
-use topology::{MemberChange, MetaCommand, MetaReply, NoMajority, NodeState};
+use topology::{MemberChange, Meta, MetaCommand, MetaReply, NoMajority, NodeState};
 
 use crate::group::typed::MetaGroup;
 use crate::peers::router::Router;
@@ -44,6 +44,8 @@ pub enum Harm {
          first"
     )]
     FormatUnknown { member: NodeId, known: Format, format: Format },
+    #[error("the cluster already uses format {0}")]
+    FormatLowered(Format),
     #[error("node {0} does not answer, so it can get no votes: start it first")]
     AbsentVoter(NodeId),
     #[error("node {0} has not caught up: wait until `weir status` shows a small lag")]
@@ -66,6 +68,7 @@ pub async fn propose(
 ) -> Result<MetaReply, AdminError> {
     let here = |command| propose_here(router, group, command);
     match propose_with(router, group, command, deadline, here).await {
+        None if !may_propose(group, command) => Err(Unavailable::OldFormat.into()),
         None => Err(AdminError::unknown("no majority of the nodes answers: start them first")),
         Some(MetaReply::Refused(why)) => Err(AdminError::Refused(why)),
         Some(reply) => Ok(reply),
@@ -84,14 +87,22 @@ pub async fn propose_with<F: Future<Output = Result<Bytes, Unavailable>>>(
     let bytes = Bytes::from(command.encode());
     let attempts = async {
         loop {
-            match attempt(router, group, bytes.clone(), &here).await {
-                Ok(reply) => return reply,
-                Err(why) => tracing::debug!(%why, "retrying the meta group"),
+            if may_propose(group, command) {
+                match attempt(router, group, bytes.clone(), &here).await {
+                    Ok(reply) => return reply,
+                    Err(why) => tracing::debug!(%why, "retrying the meta group"),
+                }
             }
             tokio::time::sleep(RETRY).await;
         }
     };
     tokio::time::timeout(deadline, attempts).await.ok()
+}
+
+/// Whether this node may put a command into the meta group's log. Below [`Format::OLDEST`] it only raises the format,
+/// since an older program that is started again might not decode its other commands.
+fn may_propose(group: &MetaGroup, command: &MetaCommand) -> bool {
+    format::raised_by(command).is_some() || view(&group.replica).format() >= Format::OLDEST
 }
 
 async fn attempt<F: Future<Output = Result<Bytes, Unavailable>>>(
@@ -207,6 +218,9 @@ async fn check_harmless(
     command: &MetaCommand,
     lost: Option<NodeId>,
 ) -> Result<(), Harm> {
+    if let Some(format) = format::raised_by(command) {
+        return check_raise(router, &view(&group.replica), format);
+    }
     router.fence.check().map_err(Harm::Fenced)?;
     if let Some(lost) = lost {
         check_lost(router, lost)?;
@@ -215,11 +229,20 @@ async fn check_harmless(
     check_joining(router, group, command).await?;
     check_relocation(router, group, command).await?;
     check_majority(router, group, command)?;
-    check_switch(router, group, command)?;
-    if let Some(format) = format::raised_by(command) {
-        check_format_known(router, format::members(&view(&group.replica)), format)?;
+    check_switch(router, group, command)
+}
+
+/// Refuses to lower the format, as a node would that has yet to apply the last raise. No node serves below
+/// [`Format::OLDEST`], so neither a fence nor an absent member holds up the raise to that format.
+fn check_raise(router: &Router, meta: &Meta, format: Format) -> Result<(), Harm> {
+    if format < meta.format() {
+        return Err(Harm::FormatLowered(meta.format()));
     }
-    Ok(())
+    if format <= Format::OLDEST {
+        return Ok(());
+    }
+    router.fence.check().map_err(Harm::Fenced)?;
+    check_format_known(router, format::members(meta), format)
 }
 
 /// Proposes a command to the group, if this node leads it.
@@ -230,10 +253,10 @@ pub async fn propose_here(
 ) -> Result<Bytes, Unavailable> {
     let change = decode(&command)?;
     let lost = node_to_replace(group, &change);
-    if lost.is_some() {
-        // First confirm that a majority follows this node, then that the lost node isn't connected.
-        // Otherwise a node that returns while the command waits for a majority would help to commit
-        // its own replacement.
+    // First confirm that a majority follows this node, then that the lost node isn't connected.
+    // Otherwise a node that returns while the command waits for a majority would help to commit
+    // its own replacement. A new format must be compared with the last committed one.
+    if lost.is_some() || format::raised_by(&change).is_some() {
         confirm_by_heartbeat(group).await.map_err(|_| Unavailable::NoMajority)?;
     }
     if let Err(harm) = check_harmless(router, group, &change, lost).await {
@@ -287,14 +310,24 @@ mod tests {
     #[test]
     fn a_format_needs_the_confirmation_of_every_member() {
         let router = crate::rig::router_connected_to(Arc::default(), [2, 3]);
-        let second = Format::of(2u32);
-        let all = || [1, 2, 3].map(NodeId).into_iter();
-        let refused = check_format_known(&router, all(), second).unwrap_err().to_string();
+        let all = [1, 2, 3].map(NodeId).into_iter();
+        let refused = check_format_known(&router, all, Format::NEWEST).unwrap_err().to_string();
         assert!(refused.contains("node 2 runs a version that supports only format"), "{refused}");
-        let away = check_format_known(&router, [NodeId(1), NodeId(4)].into_iter(), second)
-            .unwrap_err()
-            .to_string();
+        let with_absent = [1, 4].map(NodeId).into_iter();
+        let away =
+            check_format_known(&router, with_absent, Format::NEWEST).unwrap_err().to_string();
         assert!(away.contains("node 4 does not answer"), "{away}");
-        check_format_known(&router, [NodeId(1)].into_iter(), second).unwrap();
+        check_format_known(&router, [NodeId(1)].into_iter(), Format::NEWEST).unwrap();
+    }
+
+    #[test]
+    fn the_format_is_never_lowered() {
+        let router = crate::rig::router_connected_to(Arc::default(), []);
+        let mut meta = Meta::default();
+        check_raise(&router, &meta, Format::OLDEST).unwrap();
+        meta.apply(format::command(Format::NEWEST));
+        let lowered = check_raise(&router, &meta, Format::OLDEST);
+        assert!(matches!(lowered, Err(Harm::FormatLowered(Format::NEWEST))), "{lowered:?}");
+        check_raise(&router, &meta, Format::NEWEST).unwrap();
     }
 }

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::{BufMut, Bytes};
 use futures::future::join_all;
 use replica::runtime::types::{DecodeError, FieldReader};
@@ -86,18 +86,6 @@ pub async fn check_peers(
     let members = targets(&members(router, meta));
     let newcomer = [(new, address.to_owned())];
     let loopback = loopback_member(&members, address);
-    if !router.format.has(Feature::Probes) {
-        // No other node can be asked. The new node probes the members before it joins.
-        let me = router.me().node;
-        let is_member = members.iter().any(|(member, _)| *member == me);
-        if is_member {
-            check_reached(&[(me, probe(router, &newcomer).await)])?;
-        }
-        return match loopback {
-            Some(why) => Err(Unreached::Refused(why)),
-            None => Ok(()),
-        };
-    }
 
     let mut calls = Vec::new();
     for &(member, _) in &members {
@@ -222,19 +210,8 @@ async fn check_listening(router: &Router, node: NodeId, address: &str) -> Result
     })
 }
 
-/// Runs on a new node while the cluster's format lacks `Feature::Probes`: checks that this node reaches
-/// the members, and that something listens at its own peer address.
-pub async fn check_self(router: &Router, meta: &Meta) -> Result<(), Unreached> {
-    let me = router.me().node;
-    if let Some(address) = meta.nodes().get(&me).map(|it| &it.addresses.peer) {
-        check_listening(router, me, address).await?;
-    }
-    let found = probe(router, &targets(&members(router, meta))).await;
-    found.probed.map_err(|error| Unreached::Refused(error.to_string()))
-}
-
 /// Has `prober` probe the targets. The request goes to `via`, which is `prober` or is connected to
-/// it. `None` if one of the two does not answer. The cluster's format must have probes.
+/// it. `None` if one of the two does not answer.
 async fn find(router: &Router, via: NodeId, prober: NodeId, targets: &[Target]) -> Option<Finding> {
     let me = router.me().node;
     if prober == me {
@@ -268,10 +245,6 @@ async fn probe(router: &Router, targets: &[Target]) -> Finding {
 pub async fn serve(router: &Router, request: &[u8]) -> Result<Content, ProbeRefusal> {
     let (prober, targets) = decode_request(request)?;
     let me = router.me().node;
-    // This node may not have adopted the format yet, and then passes no request on.
-    if prober != me && !router.format.has(Feature::Probes) {
-        return Err(ProbeRefusal::NoProber);
-    }
     let found = find(router, me, prober, &targets).await.ok_or(ProbeRefusal::NoProber)?;
     Ok(encode_finding(&found).into())
 }

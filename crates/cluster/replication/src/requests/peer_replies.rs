@@ -1,7 +1,6 @@
 //! Encodes the replies to the commands of another node's gateway, within this node's memory for replies. A reply for
 //! which there is none is withheld, and its gateway collects it later.
 
-use base::Format;
 use bytes::Bytes;
 use replica::runtime::types::RunReply;
 use shard_api::ClientMemory;
@@ -11,27 +10,25 @@ use streams::command::Command;
 
 use crate::group::typed::DataGroup;
 use crate::requests::gateway::codec::{encode_error, encode_outcome};
-use crate::requests::gateway::legacy;
 use crate::requests::queued::{CollectRequest, RequestError, RunOutcome};
 
 /// Encodes the outcome of one run.
 pub struct RunReplies {
     memory: ClientMemory,
-    format: Format,
     /// For each command, whether its gateway collects a reply that is withheld. Empty if it collects none.
     may_withhold: Vec<bool>,
 }
 
 impl RunReplies {
-    pub fn new(run: &CommandRun, memory: ClientMemory, format: Format) -> Self {
+    pub fn new(run: &CommandRun, memory: ClientMemory) -> Self {
         let commands = run.reply_memory.iter().flat_map(|_| &run.commands);
-        Self { memory, format, may_withhold: commands.map(Command::may_return_much).collect() }
+        Self { memory, may_withhold: commands.map(Command::may_return_much).collect() }
     }
 
     /// The result stays counted until the link has sent it.
     pub fn encode(self, outcome: RunOutcome) -> Bytes {
         let mut replies = match outcome {
-            Ok(replies) => legacy::fit_replies(replies, self.format),
+            Ok(replies) => replies,
             Err(error) => return encode_error(error),
         };
         let mut reservations = Vec::new();

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use base::NodeId;
 use base::planted::{Bug, is_planted};
-use base::{Feature, NodeId};
 use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::FuturesOrdered;
@@ -260,7 +260,6 @@ impl Proposer {
         let lent = runs.iter_mut().map(|one| std::mem::take(&mut one.run)).collect();
         let stamp = self.clock.stamp();
         let outage = self.outages.unlogged(&self.group, stamp.now_ms);
-        let outage = outage.filter(|_| self.format.has(Feature::RulesV14));
         let mut batch = Batch { stamp, rules: self.new_rules(), outage, runs: lent };
         batch.runs.iter_mut().for_each(|run| self.group.slots.check(&mut run.commands));
         fill_cron_times(&mut batch);

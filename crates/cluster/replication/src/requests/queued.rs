@@ -35,7 +35,7 @@ pub struct Queries {
     /// How often the shard had been split in the sender's map, like [`CommandRun::splits`].
     pub splits: u16,
     pub list: Vec<Query>,
-    /// The bounds of each reply. Empty before format 16, and on the way to a leader on the same node.
+    /// The bounds of each reply. Empty on the way to a leader on the same node.
     pub bounds: Vec<ReplyBounds>,
 }
 

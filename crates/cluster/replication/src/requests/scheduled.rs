@@ -73,9 +73,8 @@ impl Timer {
         let stamp = self.clock.stamp();
         let headroom = self.memory.headroom(|| group.voters());
         let commands = group.replica.with(|data| {
-            let has_room = |command: &Command| {
-                headroom.is_none_or(|it| data.state().judge(command, &it).restriction.is_none())
-            };
+            let has_room =
+                |command: &Command| data.state().judge(command, &headroom).restriction.is_none();
             data.state().search_scheduled_among(stamp, has_room)
         });
         if commands.is_empty() {

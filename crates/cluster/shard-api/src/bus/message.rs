@@ -40,7 +40,7 @@ pub struct MessagePosition {
     pub ordinal: u32,
 }
 
-/// Before format 15, nodes send only `Plain`.
+/// What a node sends to the subscribers of its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BusMessage {
     /// A message of PUBLISH, or a keyspace event.

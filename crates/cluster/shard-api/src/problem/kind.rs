@@ -37,6 +37,8 @@ kinds! {
     Fenced = "fenced",
     /// A present or former member answers as a node of another cluster.
     OtherCluster = "other_cluster",
+    /// A node does not serve, because the cluster's format is older than its program can act under.
+    OldFormat = "old_format",
     /// A node is down, or other nodes cannot connect to it.
     Unreachable = "unreachable",
     /// Two nodes cannot connect because one refuses the other's certificate.
@@ -134,10 +136,6 @@ impl ProblemKind {
     /// Whether a node may tell its peers of such a problem. An older one would show the names in it to every user.
     pub fn is_for_peers(&self, format: Format) -> bool {
         match self {
-            Self::ConnectionsRefused
-            | Self::RequestsRefused
-            | Self::EntriesLost
-            | Self::BacklogFull => format.has(Feature::TroubleFigures),
             Self::CancelledKeepsKey | Self::TenantSnoozed | Self::LookAheadStopped => {
                 format.has(Feature::RulesV18)
             }

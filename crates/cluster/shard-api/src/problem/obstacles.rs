@@ -138,7 +138,6 @@ fn remedy_for(kind: ObstacleKind) -> (ProblemKind, &'static str) {
 
 #[cfg(test)]
 mod tests {
-    use base::Format;
 
     use super::*;
 
@@ -171,19 +170,13 @@ mod tests {
                     kind,
                 };
                 let problem = of_obstacles(&obstacle, std::slice::from_ref(&obstacle));
-                for format in [Format::FIRST, Format::NEWEST]
-                    .into_iter()
-                    .filter(|it| problem.kind.is_for_peers(*it))
-                {
-                    let cause = Problem::from(problem.for_peer(format)).cause;
-                    assert_eq!(cause.to_string(), problem.cause.to_string());
-                    let hidden = cause.text_for(|key| key.is_some_and(|it| it != obstacle.key));
-                    assert!(
-                        hidden.contains("the group (hidden) of (hidden)")
-                            && !hidden.contains("secret"),
-                        "{hidden}"
-                    );
-                }
+                let cause = Problem::from(problem.for_peer()).cause;
+                assert_eq!(cause.to_string(), problem.cause.to_string());
+                let hidden = cause.text_for(|key| key.is_some_and(|it| it != obstacle.key));
+                assert!(
+                    hidden.contains("the group (hidden) of (hidden)") && !hidden.contains("secret"),
+                    "{hidden}"
+                );
             }
         }
     }

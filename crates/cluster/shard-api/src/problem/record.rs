@@ -1,9 +1,9 @@
 //! A problem as it leaves a process: in JSON, in the gRPC API, or to a peer.
 
-use base::{Feature, Format, NodeId};
+use base::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, Problem, ProblemKind, legacy};
+use super::{Cause, Problem, ProblemKind};
 
 /// The JSON keys are part of the interface.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,16 +35,15 @@ impl Problem {
         self.for_reader(|_| true)
     }
 
-    pub fn for_peer(&self, format: Format) -> ProblemRecord {
-        let typed_cause = format.has(Feature::TypedFigures).then(|| self.cause.clone());
-        ProblemRecord { typed_cause, ..self.in_full() }
+    pub fn for_peer(&self) -> ProblemRecord {
+        ProblemRecord { typed_cause: Some(self.cause.clone()), ..self.in_full() }
     }
 }
 
 impl From<ProblemRecord> for Problem {
     fn from(record: ProblemRecord) -> Self {
         let kind = ProblemKind::named(&record.kind);
-        let cause = record.typed_cause.unwrap_or_else(|| legacy::cause_of(&kind, &record.cause));
+        let cause = record.typed_cause.unwrap_or_else(|| record.cause.into());
         kind.at(record.node.map(NodeId), cause, record.next_step)
     }
 }

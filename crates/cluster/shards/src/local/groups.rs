@@ -134,7 +134,7 @@ impl Groups {
             return Ok(());
         }
         // Just after a cluster has formed, this node may not have adopted the format yet.
-        let used = self.meta().map_or(Format::FIRST, |meta| meta.format());
+        let used = self.meta().map_or(Format::OLDEST, |meta| meta.format());
         if used.has(needed) {
             return Ok(());
         }

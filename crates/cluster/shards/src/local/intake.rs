@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, Format, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use replica::machine::data::Data;
 use replication::group::typed::DataGroup;
 use replication::peers::router::Router;
@@ -12,13 +12,12 @@ use replication::requests::answer::Answerer;
 use replication::requests::gateway::handle::Request;
 use replication::requests::queued::Caller;
 use replication::requests::routing::{Routing, Table};
-use shard_api::format::legacy;
 use shard_api::{
     ClientMemory, NO_REPLY_MEMORY, Outcome, Pending, ProposeError, ReplyKind, ReplyRoom,
     ReplySender, SendState, Turn,
 };
 use streams::ReplySize;
-use streams::command::{Command, DeliveryCommand};
+use streams::command::{Command, DeliveryCommand, GroupCommand};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -76,7 +75,7 @@ impl Intake {
             turn.note_failed(&error);
             return Pending::ready(Err(error));
         }
-        if let Err(error) = self.fit_format(&mut command, Command::feature, legacy::fit_command) {
+        if let Err(error) = self.fit_format(&mut command) {
             // No client repeats a command that the format lacks, so later commands may pass it.
             if !matches!(error, ProposeError::NeedsFormat { .. }) {
                 turn.note_failed(&error);
@@ -192,8 +191,8 @@ impl Intake {
         pending
     }
 
-    fn ask_leader(&self, shard: ShardId, mut query: Query, answer: ReplySender) {
-        match self.fit_format(&mut query, Query::feature, legacy::fit_scan) {
+    fn ask_leader(&self, shard: ShardId, query: Query, answer: ReplySender) {
+        match self.groups.check_format(query.feature()) {
             Ok(()) => self.send(shard, Request::Read { query, caller: Caller::current(), answer }),
             Err(error) => answer.send(Err(error)),
         }
@@ -277,20 +276,17 @@ impl Intake {
         }
     }
 
-    /// Checks the format that a request needs, after rewriting it for older programs if necessary.
-    fn fit_format<R>(
-        &self,
-        request: &mut R,
-        needed: fn(&R) -> Feature,
-        rewrite: fn(&mut R, Format),
-    ) -> Result<(), ProposeError> {
-        match self.groups.check_format(needed(request)) {
-            Err(ProposeError::NeedsFormat { used, .. }) => {
-                rewrite(request, used);
-                self.groups.check_format(needed(request))
-            }
-            checked => checked,
+    /// Checks the format that a command needs. A patch of a policy first loses the options that it only clears, and
+    /// that the format lacks.
+    fn fit_format(&self, command: &mut Command) -> Result<(), ProposeError> {
+        let checked = self.groups.check_format(command.feature());
+        if let Err(ProposeError::NeedsFormat { used, .. }) = checked
+            && let Command::Group(GroupCommand::UpdatePolicy { patch, .. }) = command
+        {
+            patch.fit(used);
+            return self.groups.check_format(command.feature());
         }
+        checked
     }
 
     /// A voter whose full disk keeps a shard from accepting appends.
@@ -306,12 +302,13 @@ impl Intake {
         self.routing.table().is_open()
     }
 
-    /// Checks that this program knows the cluster's format. Then, if this node belongs to a formed
-    /// cluster and has the meta group's shard map, starts routing requests by that map.
+    /// Checks that this program knows the cluster's format. Then, if that is confirmed, and this node belongs
+    /// to a formed cluster and has the meta group's shard map, starts routing requests by that map.
     pub(crate) fn open(&self, shards: &LocalShards) -> Result<(), FatalCause> {
         let meta = shards.meta().unwrap_or_default();
         self.router.follow_format(&meta)?;
-        if !self.data_dir.is_formed() || self.is_open() {
+        if !self.data_dir.is_formed() || self.router.format.confirmed().is_none() || self.is_open()
+        {
             return Ok(());
         }
         let Some(map) = meta.map() else { return Ok(()) };

@@ -77,8 +77,7 @@ pub(super) fn open_archive(
     parts: &CommonParts,
     store: Arc<dyn Store>,
 ) -> Result<Archive, store::Error> {
-    let CommonParts { options, environment, router, .. } = parts;
-    let format = router.format.clone();
+    let CommonParts { options, environment, .. } = parts;
     Archive::open(archive::Setup {
         store,
         disk: environment.disk.clone(),
@@ -86,7 +85,6 @@ pub(super) fn open_archive(
         clock: environment.clock.clone(),
         entropy: environment.entropy.clone(),
         is_in_series: is_archivable,
-        format: Arc::new(move || format.get()),
         options: options.archive.clone(),
     })
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use base::{NodeId, ShardId};
+use base::{Format, NodeId, ShardId};
 use bytes::Bytes;
 use journal::Witness;
 use journal::guard::{DamagedPart, Identity};
@@ -58,6 +58,8 @@ pub(crate) struct LocalShards {
     gateway_starter: GatewayStarter,
     group_starter: GroupStarter,
     tasks: Tasks,
+    /// Whether the groups of data shards may run: see [`LocalShards::start_data`].
+    has_started_data: AtomicBool,
     is_stopping: AtomicBool,
 }
 
@@ -94,9 +96,9 @@ pub(crate) enum Presence {
 }
 
 impl LocalShards {
-    /// Opens the journal and the store, and starts every group whose data is intact. `restarted`
-    /// says that the groups may have run here before: they then don't vote until old leases have
-    /// expired.
+    /// Opens the journal and the store, and starts every group whose data is intact. Data shards are left to
+    /// [`LocalShards::start_data`] if the cluster's format may be below [`Format::OLDEST`]. `restarted` says that the
+    /// groups may have run here before: they then don't vote until old leases have expired.
     pub(crate) async fn start(
         parts: &CommonParts,
         identity: Identity,
@@ -120,19 +122,21 @@ impl LocalShards {
             ),
             storage,
             tasks: Tasks::default(),
+            has_started_data: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
         };
-        shards.start_all(&notes, witness, restarted).await?;
+        shards.survey(&notes, witness).await?;
+        shards.start_if_intact(ShardId::META, restarted).await?;
+        // A cluster that forms has no data, and gets its format only once all groups have leaders.
+        let has_format = shards.meta().is_some_and(|meta| meta.format() >= Format::OLDEST);
+        if has_format || !shards.data_dir.is_formed() {
+            shards.start_data(restarted).await?;
+        }
         Ok(shards)
     }
 
-    /// Starts the meta group, and then every data shard of which the data directory has anything.
-    async fn start_all(
-        &self,
-        notes: &[DamagedPart],
-        witness: &Witness,
-        restarted: bool,
-    ) -> Result<(), FatalCause> {
+    /// Records the presence of the meta group, and of every data shard of which the data directory has anything.
+    async fn survey(&self, notes: &[DamagedPart], witness: &Witness) -> Result<(), FatalCause> {
         let storage = &self.storage;
         // Only the meta group can tell whether a node of a formed cluster gets a shard.
         let mut required = BTreeSet::from([ShardId::META]);
@@ -167,16 +171,33 @@ impl LocalShards {
             let local = self.new_shard(shard, presence);
             *local.needed_parts.lock() = if is_lost { needed } else { Vec::new() };
             self.by_id.write().insert(shard, local);
+        }
+        Ok(())
+    }
+
+    /// Starts every data shard whose data is intact, unless that is done. As a leader, a shard would switch to the rules
+    /// of [`Format::OLDEST`], so the cluster must have that format.
+    pub(crate) async fn start_data(&self, restarted: bool) -> Result<(), FatalCause> {
+        if self.has_started_data() {
+            return Ok(());
+        }
+        let known = Vec::from_iter(self.by_id.read().keys().copied());
+        for shard in known.into_iter().filter(|shard| !shard.is_meta()) {
             self.start_if_intact(shard, restarted).await?;
         }
         // A split that was cancelled may have left parts that no checkpoint refers to.
         if let Some(map) = self.map() {
             let next = ShardId(map.len());
-            if !storage.has_log(next) {
-                storage.free_forgotten(next);
+            if !self.storage.has_log(next) {
+                self.storage.free_forgotten(next);
             }
         }
+        self.has_started_data.store(true, Ordering::SeqCst);
         Ok(())
+    }
+
+    pub(crate) fn has_started_data(&self) -> bool {
+        self.has_started_data.load(Ordering::SeqCst)
     }
 
     /// Starts a shard's group. If the shard's data is damaged, records the reason instead.
@@ -184,7 +205,7 @@ impl LocalShards {
         if self.presence(shard) != Presence::Stopped {
             return Ok(());
         }
-        match self.storage.open_replica(shard, None) {
+        match self.load(shard).await {
             Ok(replica) => self.start_group(replica, restarted).await,
             Err(broken) if repair::damaged_part(shard, &broken).is_some() => {
                 self.set_presence(shard, Presence::Damaged(broken.to_string()));
@@ -219,13 +240,17 @@ impl LocalShards {
         self.storage.load_replica(shard).await
     }
 
-    /// Starts the group of a shard whose data is intact again.
-    pub(crate) async fn restart(&self, shard: ShardId) -> Result<(), FatalCause> {
-        let loaded = if shard.is_meta() {
+    async fn load(&self, shard: ShardId) -> Result<OpenReplica, Broken> {
+        if shard.is_meta() {
             self.storage.open_replica(shard, None)
         } else {
             self.storage.load_replica(shard).await.map(OpenReplica::Data)
-        };
+        }
+    }
+
+    /// Starts the group of a shard whose data is intact again.
+    pub(crate) async fn restart(&self, shard: ShardId) -> Result<(), FatalCause> {
+        let loaded = self.load(shard).await;
         let replica = loaded.map_err(|broken| self.data_dir.record_damage(shard, &broken))?;
         self.start_group(replica, true).await
     }

@@ -181,10 +181,8 @@ impl GroupStarter {
         let Self { options, router, clock, .. } = self;
         let (proposer, runs) = mpsc::unbounded_channel();
         let barrier = Arc::new(Barrier::new(group.clone(), router.clone(), options.reads));
-        let format = router.format.clone();
-        let empty_reads =
-            EmptyReads::new(group.clone(), clock.clone(), barrier.clone(), format.clone());
-        let blocks = BlockCheck::new(group.clone(), self.archive.clone(), format);
+        let empty_reads = EmptyReads::new(group.clone(), clock.clone(), barrier.clone());
+        let blocks = BlockCheck::new(group.clone(), self.archive.clone());
         let (waits, wait_requests) = mpsc::unbounded_channel();
         let wait_server =
             WaitServer::new(group.clone(), clock.clone(), router.clone(), wait_requests);

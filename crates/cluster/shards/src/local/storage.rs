@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::Archive;
-use base::{Clock, Feature, ShardId};
+use base::{Clock, ShardId};
 use journal::guard::DamagedPart;
 use journal::{Journal, Witness};
 use replica::bundles::Bundled;
@@ -18,7 +18,6 @@ use replica::runtime::offload::Offload;
 use replica::state::{Replica, Setup};
 use replica::{checkpoint, log};
 use shard_api::DiskSpace;
-use shard_api::format::InUse;
 use store::Store;
 use streams::{Dialect, State};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -54,7 +53,6 @@ pub(crate) struct Storage {
     gauge: Arc<DiskGauge>,
     clock: Arc<dyn Clock>,
     dialect: Option<&'static dyn Dialect>,
-    format: InUse,
     data_dir: Arc<DataDir>,
     on_broken: OnBroken,
     had_damage_notes: bool,
@@ -90,6 +88,7 @@ impl Storage {
         let shrinker_handle = shrinker.handle();
         let checkpointer =
             Checkpointer::new(journal.clone(), environment.clock.clone(), limits, [])
+                .with_format(parts.router.format.clone())
                 .with_archive(archive.clone())
                 .with_shrinker(shrinker);
         let handle = checkpointer.handle();
@@ -109,7 +108,6 @@ impl Storage {
             gauge: gauge.clone(),
             clock: environment.clock.clone(),
             dialect: environment.dialect,
-            format: parts.router.format.clone(),
             data_dir: data_dir.clone(),
             on_broken: data_dir.on_broken(fatal),
             had_damage_notes: !notes.is_empty(),
@@ -197,7 +195,6 @@ impl Storage {
             store: self.store.clone(),
             offload: self.offload().clone(),
             machine,
-            format: self.format.clone(),
             fatal: self.on_broken.clone(),
             dirty: Box::new(move |bytes| cache.set_dirty(shard, bytes)),
         }
@@ -298,14 +295,13 @@ impl Storage {
 }
 
 fn shrinker(parts: &CommonParts, archive: &Arc<Archive>) -> Shrinker {
-    let CommonParts { options, environment, gauge, router, .. } = parts;
+    let CommonParts { options, environment, gauge, .. } = parts;
     // A simulated store has no file.
     let has_file = matches!(environment.driver, Driver::Thread);
-    let format = router.format.clone();
     let gauge = gauge.clone();
     let watched = archive.clone();
     let conditions = Box::new(move || {
-        (has_file && format.has(Feature::Archive)).then(|| Conditions {
+        has_file.then(|| Conditions {
             room_bytes: gauge.room_for_copy(),
             is_emptying: watched.status().to_move_bytes > 0,
         })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use replication::peers::router::Router;
@@ -67,8 +67,7 @@ impl AddressBook {
     /// `cluster.toml` may not list.
     pub(super) async fn ask_peers(&self) {
         for peer in self.router.connected_peers() {
-            if self.router.peer(peer).format.has(Feature::Members)
-                && let Some(meta) = self.ask(peer).await
+            if let Some(meta) = self.ask(peer).await
                 && meta.state_of(self.me).is_some()
             {
                 *self.introduction.lock() = Some(Arc::new(meta));

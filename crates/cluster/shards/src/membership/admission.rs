@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use parking_lot::Mutex;
 use replication::peers::router::Router;
 use replication::requests::newcomer;
-use shard_api::{AdminError, Unreached};
+use shard_api::Unreached;
 use tokio::time::{Instant, sleep};
-use topology::{Addresses, MemberChange, Meta};
+use topology::{Addresses, MemberChange};
 
 use crate::common::CommonParts;
 use crate::local::groups::Groups;
@@ -20,15 +20,6 @@ use crate::options::Options;
 /// How long a node that answers may take to connect to a member. It dials ten times a second.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(2500);
 const CHECK_EVERY: Duration = Duration::from_millis(250);
-
-/// Why this node has not joined yet. The next round tries again.
-#[derive(Debug, thiserror::Error)]
-enum JoinError {
-    #[error(transparent)]
-    Unreached(#[from] Unreached),
-    #[error(transparent)]
-    NotRecorded(#[from] AdminError),
-}
 
 /// Checks new nodes, and asks for this node's own admission.
 pub(crate) struct Admission {
@@ -64,10 +55,7 @@ impl Admission {
                     sleep(CHECK_EVERY).await
                 }
                 // A single node that grows gets its host name seconds before the others are added.
-                Err(Unreached::Refused(_))
-                    if relocation::is_pending(&self.options, &meta)
-                        && meta.format().has(Feature::NewAddresses) =>
-                {
+                Err(Unreached::Refused(_)) if relocation::is_pending(&self.options, &meta) => {
                     return Err(Unreached::NotYet(format!(
                         "the cluster has not accepted the new addresses of node {}; if that lasts, \
                          `weir status` says why",
@@ -81,8 +69,8 @@ impl Admission {
 
     /// Runs on a new node: has the meta group record that it has joined, after which it may get
     /// votes. Logs each new reason for a failure.
-    pub(super) async fn join(&self, meta: &Meta) {
-        let joined = self.try_join(meta).await;
+    pub(super) async fn join(&self) {
+        let joined = self.groups.change_members(MemberChange::Joined(self.options.node)).await;
         let error = joined.err().map(|error| error.to_string());
         let mut last_error = self.last_error.lock();
         if error != *last_error
@@ -91,13 +79,6 @@ impl Admission {
             tracing::warn!(why, "this node cannot join yet");
         }
         *last_error = error;
-    }
-
-    async fn try_join(&self, meta: &Meta) -> Result<(), JoinError> {
-        if !meta.format().has(Feature::Probes) {
-            newcomer::check_self(&self.router, meta).await?;
-        }
-        Ok(self.groups.change_members(MemberChange::Joined(self.options.node)).await?)
     }
 
     /// Why the other nodes refuse to let this one join.

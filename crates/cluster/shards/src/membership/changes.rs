@@ -11,7 +11,6 @@ use crate::local::groups::Groups;
 
 /// Adds, drains or removes a node, or changes the number of replicas.
 pub(crate) async fn change(groups: &Groups, change: MemberChange) -> Result<(), AdminError> {
-    groups.require_format(change.feature())?;
     groups.change_members(change).await?;
     groups.catch_up().await;
     Ok(())

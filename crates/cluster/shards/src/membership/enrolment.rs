@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use replication::peers::router::Router;
 use shard_api::{AdminError, Unavailable};
 use topology::{Addresses, Arrival, MemberChange};
@@ -44,7 +44,6 @@ pub(crate) async fn enrol(
     may_replace: bool,
 ) -> Result<Enrolled, EnrolError> {
     let mut meta = groups.current_meta().await.map_err(EnrolError::NoMajority)?;
-    groups.require_format(Feature::Enrolment).map_err(EnrolError::NotAdded)?;
     loop {
         match meta.arrival_at(&addresses.peer) {
             Arrival::Admitted(node) => {

@@ -19,6 +19,7 @@ use futures::future::join_all;
 use journal::guard::{GuardError, Identity};
 use journal::{Witness, guard};
 use openraft::errors::{InitializeError, RaftError};
+use replica::meta::view;
 use replication::group::shard::RaftGroup;
 use replication::peers::router::Router;
 use replication::peers::router::call::Method;
@@ -36,6 +37,7 @@ use crate::local::intake::Intake;
 use crate::local::shards::LocalShards;
 use crate::membership::forming::message::{FormingReply, FormingRequest, RequesterState, Stage};
 use crate::options::Options;
+use crate::upgrade::Upgrade;
 use crate::users::sync::UserSync;
 
 mod answers;
@@ -44,9 +46,6 @@ mod unlisted;
 
 /// Time between two rounds of requests to the other nodes.
 const EVERY: Duration = Duration::from_millis(100);
-
-/// Time between two checks for the shard map, while requests wait for it.
-const MAP_EVERY: Duration = Duration::from_millis(10);
 
 /// Timeout for a peer's reply. The peer may first sync its identity, or ask leaders that are far
 /// from it.
@@ -80,6 +79,7 @@ pub(crate) struct Formation {
     groups: Arc<Groups>,
     intake: Arc<Intake>,
     users: Arc<UserSync>,
+    upgrade: Arc<Upgrade>,
     /// Whether another node has reported that its cluster is formed.
     is_formed_elsewhere: AtomicBool,
 }
@@ -90,6 +90,7 @@ impl Formation {
         groups: Arc<Groups>,
         intake: Arc<Intake>,
         users: Arc<UserSync>,
+        upgrade: Arc<Upgrade>,
     ) -> Self {
         Self {
             me: parts.me,
@@ -101,6 +102,7 @@ impl Formation {
             groups,
             intake,
             users,
+            upgrade,
             is_formed_elsewhere: AtomicBool::new(false),
         }
     }
@@ -127,7 +129,8 @@ impl Formation {
     /// Returns once this node belongs to a formed cluster and routes requests by its map.
     pub(crate) async fn run(self: Arc<Self>) -> Result<(), FatalCause> {
         let identity = self.get_identity().await?;
-        if self.groups.shards().is_none() {
+        let restarted = self.groups.shards().is_some();
+        if !restarted {
             let shards =
                 LocalShards::start(&self.parts, identity, &Witness::default(), false).await?;
             self.groups.publish(shards);
@@ -139,7 +142,10 @@ impl Formation {
             self.set_identity(Identity { forming: guard::Forming::Formed, ..identity })?;
             tracing::info!(cluster = %identity.cluster, "the cluster is formed");
         }
-        self.wait_for_map().await
+        self.upgrade.reach_oldest().await;
+        let shards = self.groups.shards().expect("they were published above");
+        shards.start_data(restarted).await?;
+        self.intake.open(shards)
     }
 
     /// Waits until this node has a cluster id. The node generates the id as the founder, adopts it from the
@@ -285,15 +291,16 @@ impl Formation {
         let members = &self.options.members;
         // If all members know the newest format, the cluster starts with it: a new cluster has no
         // earlier version to return to.
-        if meta::check_format_known(&self.router, members.keys().copied(), Format::NEWEST).is_ok() {
-            let values = BTreeMap::from([
-                (FORMAT_SETTING.to_owned(), Format::NEWEST.number().into()),
-                (REPLICAS_SETTING.to_owned(), self.options.replicas),
-            ]);
-            let command = MetaCommand::Configure { values };
-            if meta::propose(&self.router, &group, &command, TIMEOUT).await.is_err() {
-                return false;
-            }
+        let known = meta::check_format_known(&self.router, members.keys().copied(), Format::NEWEST);
+        let format = if known.is_ok() { Format::NEWEST } else { Format::OLDEST };
+        let format = format.max(view(&group.replica).format());
+        let values = BTreeMap::from([
+            (FORMAT_SETTING.to_owned(), format.number().into()),
+            (REPLICAS_SETTING.to_owned(), self.options.replicas),
+        ]);
+        let command = MetaCommand::Configure { values };
+        if meta::propose(&self.router, &group, &command, TIMEOUT).await.is_err() {
+            return false;
         }
         let nodes = members.iter().map(|(id, member)| (*id, member.clone().into())).collect();
         let command = MetaCommand::Form { shards: self.options.shards, nodes };
@@ -302,20 +309,6 @@ impl Formation {
             tracing::info!(%why, "the cluster has not formed yet");
         }
         recorded.is_ok()
-    }
-
-    /// Waits until this node has applied the cluster's shard map, then routes requests by it. After
-    /// a restart, the map may exist in the log only.
-    async fn wait_for_map(&self) -> Result<(), FatalCause> {
-        loop {
-            if let Some(shards) = self.groups.shards()
-                && let Some(meta) = shards.meta()
-                && meta.map().is_some()
-            {
-                return self.intake.open(shards);
-            }
-            sleep(MAP_EVERY).await;
-        }
     }
 
     /// Sends a request to a peer. Returns `None` if there is no valid reply in time.

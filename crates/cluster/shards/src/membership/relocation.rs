@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use futures::future::join_all;
 use replication::peers::router::Router;
 use shard_api::AdminError;
@@ -60,10 +60,7 @@ impl Relocation {
         loop {
             sleep(EVERY).await;
             let meta = self.groups.meta().unwrap_or_default();
-            // After a restart the format may be in the log only, which this node applies once a
-            // leader reaches it. Earlier versions ignore the address in a greeting.
-            let is_allowed = meta.format().has(Feature::NewAddresses) || meta.map().is_none();
-            let announces = is_allowed && self.data_dir.is_formed();
+            let announces = self.data_dir.is_formed();
             self.router.link.set_own_address(announces.then(|| self.configured.peer.clone()));
             if announces {
                 let absent = self.absent_diallers(&meta);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use futures::future::join_all;
 use replication::group::typed::MetaGroup;
 use replication::peers::router::Router;
@@ -128,7 +128,7 @@ impl MemberRounds {
             ) if has_placements && self.has_new_zone(&meta) => {
                 self.record(MemberChange::SetZone { node: self.me, zone: self.zone.clone() }).await;
             }
-            Some(state) if state.is_new() && has_placements => self.admission.join(&meta).await,
+            Some(state) if state.is_new() && has_placements => self.admission.join().await,
             Some(NodeState::Removing { .. }) if meta.has_left(self.me) => {
                 self.is_removed.send_replace(true);
             }
@@ -146,7 +146,7 @@ impl MemberRounds {
     }
 
     fn has_new_zone(&self, meta: &Meta) -> bool {
-        meta.format().has(Feature::Zones) && meta.zone_of(self.me) != self.zone.as_ref()
+        meta.zone_of(self.me) != self.zone.as_ref()
     }
 
     /// Runs on the meta group's leader: begins moves, and records the nodes that have left.
@@ -177,8 +177,8 @@ impl MemberRounds {
         }
     }
 
-    /// Before format 7, the meta group's leader has every shard, and sees when a replacement is
-    /// done.
+    /// Ends a replacement that the first release has begun. Until then the cluster has no placements, so the meta
+    /// group's leader has every shard, and sees when the replacement is done.
     async fn finish_replacements(&self, shards: &LocalShards, meta_group: &MetaGroup, meta: &Meta) {
         for (lost, new) in meta.replacements() {
             let is_done = shards.is_whole()

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use archive::Archive;
-use base::{ClusterId, Disk, NodeId, RealDisk, ShardId};
+use base::{ClusterId, Disk, Format, NodeId, RealDisk, ShardId};
 use journal::guard::{
     ARCHIVE_DIR, DataLock, GuardError, Identity, JOURNAL_DIR, STORE_DIR, load_witness,
 };
@@ -202,7 +202,7 @@ pub fn open_archive(
     store: Arc<dyn Store>,
     dir: &Path,
 ) -> Result<Archive, store::Error> {
-    let store = Arc::new(Bundled::new(store, InUse::default()));
+    let store = Arc::new(Bundled::new(store, InUse::confirmed_as(Format::OLDEST)));
     Archive::open_read_only(store, disk, &dir.join(ARCHIVE_DIR), is_archivable)
 }
 

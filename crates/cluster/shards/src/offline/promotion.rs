@@ -229,11 +229,9 @@ impl Promotion {
     }
 
     fn record_origin(&mut self, now_ms: u64) {
-        if self.plan.meta.format().has(Feature::RulesV15) {
-            let former = cluster_number(self.directory.cluster.to_string().as_bytes());
-            let values = PROMOTION.map(str::to_owned).into_iter().zip([former, now_ms]).collect();
-            self.plan.meta.apply(MetaCommand::Configure { values });
-        }
+        let former = cluster_number(self.directory.cluster.to_string().as_bytes());
+        let values = PROMOTION.map(str::to_owned).into_iter().zip([former, now_ms]).collect();
+        self.plan.meta.apply(MetaCommand::Configure { values });
     }
 
     fn promote_shard(&self, shard: ShardId, slots: PromotedSlots) -> Result<LogId, NodeError> {

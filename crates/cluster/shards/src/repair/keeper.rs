@@ -111,7 +111,7 @@ impl ReplicaKeeper {
                 for shard in self.in_order(shards) {
                     self.step(shards, shard, &mut announced).await?;
                 }
-                if may_have_remains && shards.damaged().is_empty() {
+                if may_have_remains && shards.has_started_data() && shards.damaged().is_empty() {
                     self.delete_remains(shards)?;
                     may_have_remains = false;
                 }
@@ -120,7 +120,7 @@ impl ReplicaKeeper {
         }
     }
 
-    /// All shards of the cluster, with the shards that are moving to this node last. Moves are copied at a
+    /// All shards that may run, with the shards that are moving to this node last. Moves are copied at a
     /// limited rate, and repairs must not wait for them.
     fn in_order(&self, shards: &LocalShards) -> Vec<ShardId> {
         let meta = shards.meta().unwrap_or_default();
@@ -128,6 +128,7 @@ impl ReplicaKeeper {
             !shard.is_meta() && meta.holds(self.me, *shard) && !meta.keeps_vote(self.me, *shard)
         };
         let mut all = all_shards(&meta);
+        all.retain(|shard| shard.is_meta() || shards.has_started_data());
         all.sort_by_key(is_arriving);
         all
     }

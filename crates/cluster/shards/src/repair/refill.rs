@@ -5,7 +5,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::join;
 use replica::machine::Broken;
@@ -96,7 +96,7 @@ impl Refill<'_> {
             peer,
             shard,
             at_least: journal.log_state(shard).purged.map_or(0, |purged| purged.index),
-            keeps_blocks: router.format.has(Feature::Archive),
+            keeps_blocks: !shard.is_meta(),
             number: 0,
             count: 1,
             count_max: self.chunks_max(),
@@ -161,7 +161,7 @@ impl Refill<'_> {
         let arrived_bytes = inbox.added_bytes();
         let begin = move || -> Result<_, Broken> {
             let writer = repair::begin(store, shard, offload)?.with_inbox(inbox);
-            Ok(if keeps_blocks { writer.keeping(BlockRanges::default())? } else { writer })
+            Ok(if keeps_blocks { writer.keeping(BlockRanges::default()) } else { writer })
         };
         let writer = storage.offload().bulk().run(begin).await?;
         if self.shards.damaged() == [shard] {
@@ -193,8 +193,8 @@ struct Source<'a> {
     shard: ShardId,
     /// This node's log begins after the entry with this index.
     at_least: u64,
-    /// Whether the cluster's format allows this node to keep the blocks that it has already received, and
-    /// allows several chunks in one reply.
+    /// Whether this node keeps the blocks that it has already received, and asks for several chunks at once. The meta
+    /// group has no blocks.
     keeps_blocks: bool,
     /// The number of the next request, and how many chunks it asks for.
     number: u64,

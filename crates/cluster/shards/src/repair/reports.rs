@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use replication::peers::memory::MemoryGauge;
 use replication::peers::router::Router;
 use replication::peers::router::report::Report;
@@ -35,14 +35,12 @@ pub(crate) async fn run(
     let mut reports = router.reports.subscribe();
     loop {
         let is_spread = groups.meta().is_some_and(|meta| meta.is_spread());
-        if groups.shards().is_some() && router.format.has(Feature::Members) {
+        if groups.shards().is_some() {
             let replicas = groups.all().iter().map(|it| (it.shard, it.leading_term())).collect();
             let wants_events = bus.listeners_want_events();
-            let reads_by_quorum =
-                groups.reads == Reads::Quorum && router.format.has(Feature::QuickElections);
+            let reads_by_quorum = groups.reads == Reads::Quorum;
             let complete_ms = lag.complete_ms();
-            let memory =
-                router.format.has(Feature::MemoryLimits).then(|| memory::measure(&groups, &gauge));
+            let memory = Some(memory::measure(&groups, &gauge));
             router.report(&Report { wants_events, reads_by_quorum, complete_ms, replicas, memory });
         }
         let peers_want_events =

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId, majority_of};
+use base::{NodeId, ShardId, majority_of};
 use bytes::{BufMut, Bytes, BytesMut};
 use replica::runtime::types::{DecodeError, FieldReader};
 use replica::state::ranges_of;
@@ -59,7 +59,6 @@ impl WriteOffs {
     /// Writes off the blocks that every replica has lost, and returns the stream entries that were in
     /// them. With `is_dry_run`, makes all checks but changes nothing.
     pub(crate) async fn run(&self, is_dry_run: bool) -> Result<Vec<LostEntries>, AdminError> {
-        self.groups.require_format(Feature::WriteOffs)?;
         let meta = self.groups.current_meta().await.map_err(AdminError::refused)?;
         let mut confirmed = Vec::new();
         for (shard, unrepaired) in self.keeper.unrepaired.all() {

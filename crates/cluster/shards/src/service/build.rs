@@ -39,6 +39,7 @@ use crate::status::figures::FiguresExchange;
 use crate::status::reader::StatusReader;
 use crate::supervisor::{CheckedParts, Supervisor};
 use crate::tasks::Tasks;
+use crate::upgrade::Upgrade;
 use crate::users::sync::UserSync;
 use crate::vacuum::turns::Vacuum;
 
@@ -91,8 +92,10 @@ impl NodeParts {
         let splitter = Arc::new(Splitter::new(parts, groups.clone(), intake.clone()));
 
         let addresses = Arc::new(AddressBook::new(parts, groups.clone()));
+        let upgrade = Arc::new(Upgrade::new(parts, groups.clone()));
         let formation =
-            Arc::new(Formation::new(parts, groups.clone(), intake.clone(), users.clone()));
+            Formation::new(parts, groups.clone(), intake.clone(), users.clone(), upgrade.clone());
+        let formation = Arc::new(formation);
         let admission = Arc::new(Admission::new(parts, groups.clone()));
         let members =
             MemberRounds::new(parts, groups.clone(), addresses.clone(), admission.clone());
@@ -135,6 +138,7 @@ impl NodeParts {
             intake,
             users,
             settings,
+            upgrade,
             defaults,
             formation,
             admission,

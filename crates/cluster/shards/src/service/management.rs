@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use base::{ClusterId, Feature, Format, NodeId, ShardId, SlotId};
+use base::{ClusterId, Format, NodeId, ShardId, SlotId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use shard_api::{
@@ -23,7 +23,7 @@ use crate::repair::scrub;
 
 impl Members for ShardService {
     fn finish_upgrade(&self) -> BoxFuture<'_, Result<Format, AdminError>> {
-        Box::pin(self.parts().settings.finish_upgrade())
+        Box::pin(self.parts().upgrade.finish())
     }
 
     fn change_members(&self, change: MemberChange) -> BoxFuture<'_, Result<(), AdminError>> {
@@ -111,15 +111,11 @@ impl Management for ShardService {
         based_on: u64,
         changes: UserChanges,
     ) -> BoxFuture<'_, Result<bool, ProposeError>> {
-        Box::pin(
-            self.parts()
-                .users
-                .change(Feature::Users, MetaCommand::ChangeUsers { based_on, changes }),
-        )
+        Box::pin(self.parts().users.change(MetaCommand::ChangeUsers { based_on, changes }))
     }
 
     fn set_token_key(&self, key: TokenKey) -> BoxFuture<'_, Result<bool, ProposeError>> {
-        Box::pin(self.parts().users.change(Feature::AccessTokens, MetaCommand::SetTokenKey(key)))
+        Box::pin(self.parts().users.change(MetaCommand::SetTokenKey(key)))
     }
 
     fn disk_usage(&self) -> DiskUsage {

@@ -1,8 +1,7 @@
 //! Faults that a simulation injects into a node, and what it checks in the journal. The program
 //! calls none of this.
 
-use base::{Format, ShardId};
-use shard_api::format;
+use base::ShardId;
 
 use super::ShardService;
 
@@ -25,11 +24,6 @@ impl ShardService {
                 group.raft.external_state_machine_request(|_| panic!("{SIMULATED_PANIC}"));
             drop(panicked.await);
         }
-    }
-
-    /// Sets the cluster's format, even to an earlier one. Returns whether that was committed.
-    pub async fn force_format(&self, format: Format) -> bool {
-        self.parts().groups.propose(format::command(format)).await.is_ok()
     }
 
     /// Pauses or resumes checkpoints, as if the disk accepted no writes. It only works with

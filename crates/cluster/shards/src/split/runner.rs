@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use base::{Feature, ShardId, SlotId};
+use base::{ShardId, SlotId};
 use replication::peers::router::Router;
 use replication::requests::gateway::handle::NextMap;
 use replication::requests::routing::Routing;
@@ -34,7 +34,6 @@ impl Splitter {
 
     /// Records a split, and returns the new shard.
     pub(crate) async fn begin(&self, shard: ShardId, cut: SlotId) -> Result<ShardId, AdminError> {
-        self.groups.require_format(Feature::Splits)?;
         let number = self.groups.current_meta().await?.split_next();
         let change = SplitChange::Begin { shard, cut };
         self.groups.propose(MetaCommand::Split { number, change }).await?;

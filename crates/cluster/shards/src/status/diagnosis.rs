@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use parking_lot::Mutex;
 use replication::peers::clock::LeaderClock;
 use replication::peers::memory::MemoryGauge;
@@ -17,7 +17,7 @@ use shard_api::problem::{
 };
 use shard_api::{ClientMemory, NodeStatus, PeerStatus, ShardPlacement, problem};
 use streams::command::Stamp;
-use streams::controls::{Obstacle, ObstacleKind};
+use streams::controls::Obstacle;
 use streams::memory::MemoryLevel;
 use topology::{Meta, NodeState};
 use transport::Link;
@@ -136,11 +136,7 @@ impl Diagnoser {
             problems.extend(self.stuck_split(shards, &meta));
         }
         problems.extend(self.waiting_replies());
-        let mut obstacles = self.obstacles();
-        // A node of an older version would show the names in this problem to every user.
-        obstacles.retain(|it| {
-            it.kind != ObstacleKind::LacksField || status.format.has(Feature::RulesV16)
-        });
+        let obstacles = self.obstacles();
         let by_kind = obstacles.chunk_by(|one, next| one.kind == next.kind);
         problems.extend(by_kind.map(|all| of_obstacles(&all[0], &all[1..])));
         problems.sort();

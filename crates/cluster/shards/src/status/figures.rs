@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::join_all;
 use replica::runtime::offload::Offload;
@@ -36,9 +36,6 @@ impl FiguresExchange {
 
     /// The figures of the peers that answer in time.
     pub(crate) async fn of_peers(&self) -> BTreeMap<NodeId, Bytes> {
-        if !self.router.format.has(Feature::Console) {
-            return BTreeMap::new();
-        }
         let ask = async |peer| {
             let reply =
                 self.router.call(peer, ShardId::META, Method::Figures, Bytes::new(), TIMEOUT);

@@ -1,6 +1,6 @@
 //! The problems of memory and of request ids, in words.
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use bytesize::ByteSize;
 use shard_api::problem::{Cause, Problem, ProblemKind};
 use shard_api::{NodeStatus, PeerStatus};
@@ -20,10 +20,6 @@ pub(super) fn of_node(
     let effect = match level {
         _ if peer.is_standby => {
             "nothing is refused for a standby, so it may run out of memory".to_owned()
-        }
-        _ if !status.format.has(Feature::MemoryLimits) => {
-            "nothing is refused before `weir upgrade finish`, so it may run out of memory"
-                .to_owned()
         }
         MemoryLevel::Ample | MemoryLevel::Low => {
             format!("from {} % on, some writes get -OOM", MemoryLevel::Short.percent())
@@ -82,11 +78,7 @@ fn largest_keys(node: NodeId, keys: &[LargeKey]) -> Cause {
 /// Reports the streams that forget request ids sooner than their users may expect. Covers only the shards that
 /// this node leads, so that each stream is reported once.
 pub(super) fn of_dropped_ids(status: &NodeStatus) -> impl Iterator<Item = Problem> {
-    let next_step = if status.format.has(Feature::RulesV15) {
-        "spread its appends over more streams. If retries always come sooner, say so with IDMP-DURATION of XCFGSET"
-    } else {
-        "run `weir upgrade finish`, after which streams keep ids for ten minutes"
-    };
+    let next_step = "spread its appends over more streams. If retries always come sooner, say so with IDMP-DURATION of XCFGSET";
     let led = status.shards.iter().filter(|it| it.leader == Some(status.node));
     led.flat_map(|it| &it.early_drops).filter(|it| !it.is_expected).map(move |drop| {
         let cause = Cause::from("the stream ")

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -78,8 +78,7 @@ impl UserSync {
             if is_member {
                 member_since.get_or_insert_with(Instant::now);
             }
-            let has_waited = !meta.format().has(Feature::Users)
-                || member_since.is_some_and(|since| since.elapsed() >= FIRST_WAIT);
+            let has_waited = member_since.is_some_and(|since| since.elapsed() >= FIRST_WAIT);
             let needs_no_lease = self.known.revision() == 0
                 && (self.known.is_current() || (is_member && has_waited));
             let is_confirmed = if needs_no_lease {
@@ -158,13 +157,8 @@ impl UserSync {
     }
 
     /// Changes users or their token key. Returns false if another change has outdated the command.
-    pub(crate) async fn change(
-        &self,
-        needed: Feature,
-        command: MetaCommand,
-    ) -> Result<bool, ProposeError> {
+    pub(crate) async fn change(&self, command: MetaCommand) -> Result<bool, ProposeError> {
         self.groups.check_fence()?;
-        self.groups.check_format(needed)?;
         let group = self.groups.meta_group().map_err(|_| ProposeError::Expired)?;
 
         let here = |command| self.propose_here(command);

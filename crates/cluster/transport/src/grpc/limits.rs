@@ -23,8 +23,7 @@ pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Ping timeout of the connection that carries log entries. A reply may wait behind all that the
 /// kernel buffers for a connection, some 4 MiB. The slowest supported line needs 17 s for that; the
-/// rest is a margin. Nodes of the first released version send no beats: if such a node dialled and
-/// hangs, this timeout detects it.
+/// rest is a margin.
 pub(super) const BUSY_PING_TIMEOUT: Duration = Duration::from_secs(64);
 
 /// Timeout for the connection and the greetings of all lanes, which take a round trip each.

@@ -106,34 +106,22 @@ pub(crate) fn removes(path: &str) -> bool {
     PATHS.contains(path)
 }
 
-/// The commands that a compiled script names, and the edition (version) of scripts that it needs.
-pub struct Named {
-    pub commands: Commands,
-    /// The first edition (version) of scripts that can run this compiled script.
-    pub since: Edition,
-}
-
 /// Collects the commands that a compiled script names. Fails at the first command that Weir has, but
 /// that scripts can't call. A command that Weir lacks is no error until a run calls it: applications
 /// name newer commands in branches that are off by default.
-pub fn named_by(program: &Program) -> Result<Named, SyntaxError> {
-    let mut named = Named { commands: Commands::new(), since: Edition::of_program(program) };
+pub fn named_by(program: &Program) -> Result<Commands, SyntaxError> {
+    let mut named = Commands::new();
     for site in program.calls() {
         let line = site.line;
         let Some(path) = path_of(&site.command, site.first_argument.as_deref()) else {
             let container = Echo::new(&site.command.to_ascii_uppercase());
             return Err(SyntaxError::SubcommandNotLiteral { line, container });
         };
-        let since = match CALLABLE.get_key_value(path.as_str()) {
-            Some((path, callable)) => {
-                named.commands.insert(path, *callable);
-                // The fourth edition runs a script that only names a later command.
-                callable.since.min(Edition::Fourth)
-            }
-            None if !is_command_of_weir(&path) => Edition::Fourth,
+        match CALLABLE.get_key_value(path.as_str()) {
+            Some((path, callable)) => drop(named.insert(path, *callable)),
+            None if !is_command_of_weir(&path) => {}
             None => return Err(SyntaxError::NotCallable { line, command: shown(&path) }),
-        };
-        named.since = named.since.max(since);
+        }
     }
     Ok(named)
 }

@@ -156,7 +156,7 @@ pub(super) static ROWS: &[Row] = &[
             .with_syntax("<key>")),
     row("TYPE", 2, At(1), FAST, Read(keys::type_of),
         &doc(DocGroup::Generic, "1.0.0", "O(1)",
-            "Returns the type of a key: `stream`, `string`, `hash`, `set`, `zset`, or `none` if it does not exist.")
+            "Returns the type of a key: `stream`, `string`, `hash`, `list`, `set`, `zset`, or `none` if it does not exist.")
             .with_syntax("<key>")),
     row("UNLINK", -2, From(1), FAST, Write(keys::remove),
         &doc(DocGroup::Generic, "4.0.0", "O(1) for each key",

@@ -24,7 +24,7 @@ pub(super) static ROWS: &[Row] = &[
         &doc(DocGroup::Stream, "5.0.0", "O(1), plus O(N) in the number of trimmed entries",
             "Appends an entry to a stream, and creates the stream if it does not exist.")
             .with_syntax("<key> [IFLAST <id>] [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMPAUTO <producer> | IDMP <producer> <request>] [MAXLEN|MINID [=|~] <threshold> [LIMIT <count>]] <*|ms-*|id> <field> <value> [<field> <value> ...]")
-            .with_differences("an entry has at most `entry_bytes_max` bytes. Automatic ids come from the leader's clock, which never goes back. The requests of idempotent producers are remembered across failovers and restarts: by default for 86,400 s, with at most 10,000 requests of each producer and 16 MiB of each stream.")),
+            .with_differences("an entry has at most `entry_bytes_max` bytes. Automatic ids come from the leader's clock, which never goes back. The requests of idempotent producers are remembered across failovers and restarts, within [limits](limits.md#streams).")),
     row("XADDALL", -6, At(1), OOM, Write(xaddall::parse),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1) for each entry",
             "Appends up to 1,000 entries to a stream, all or none, and returns their consecutive ids. FIELDS counts the pairs of one entry. IFLAST and IDMP apply to all entries together.")

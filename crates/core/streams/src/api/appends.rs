@@ -6,7 +6,6 @@
 //! each append: place of its key | count of its texts | their bytes, counted | the texts, as in a block
 //! ```
 
-use base::Feature;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
@@ -56,13 +55,6 @@ impl AddOptions {
 
     pub fn is_plain(&self) -> bool {
         matches!(self, Self { trim: None, producer: None, is_damaged: false })
-    }
-
-    /// The feature that a cluster needs before such an append may be joined with others.
-    pub fn feature(&self) -> Feature {
-        let own = if self.is_plain() { Feature::JoinedAppends } else { Feature::JoinedOptions };
-        let of_producer = self.producer.as_ref().and_then(Producer::feature);
-        of_producer.filter(|it| it.since() > own.since()).unwrap_or(own)
     }
 }
 
@@ -148,11 +140,6 @@ impl Appends {
     pub(crate) fn options_at(&self, at: usize) -> &AddOptions {
         static PLAIN: AddOptions = AddOptions { trim: None, producer: None, is_damaged: false };
         self.options.get(at).unwrap_or(&PLAIN)
-    }
-
-    pub(crate) fn feature(&self) -> Feature {
-        let features = self.options.iter().map(AddOptions::feature);
-        features.max_by_key(|it| it.since()).unwrap_or(Feature::JoinedAppends)
     }
 
     /// The index, the key and the trim of each append that trims its stream.

@@ -4,7 +4,6 @@
 
 use std::cmp::Ordering;
 
-use base::Feature;
 use bytes::Bytes;
 
 use super::decimal::Decimal;
@@ -17,16 +16,6 @@ pub enum CollectionType {
     Set,
     SortedSet,
     List,
-}
-
-impl CollectionType {
-    /// The feature that the cluster's format must support before a request may name this type.
-    pub(crate) fn feature(self) -> Feature {
-        match self {
-            Self::Hash | Self::Set | Self::SortedSet => Feature::Collections,
-            Self::List => Feature::Lists,
-        }
-    }
 }
 
 /// The score of a member. It is never NaN or a negative zero, so scores have one order.
@@ -101,15 +90,6 @@ impl Change {
             | Self::Pop { .. } => CollectionType::SortedSet,
             Self::Remove { of_type, .. } => *of_type,
             Self::List(_) => CollectionType::List,
-        }
-    }
-
-    /// The feature that the cluster's format must support before the change may enter a Raft log.
-    pub(crate) fn feature(&self) -> Feature {
-        if matches!(self, Self::IncrementDecimal { .. }) {
-            Feature::Decimals
-        } else {
-            self.of_type().feature()
         }
     }
 
@@ -300,16 +280,6 @@ pub enum Reading {
 }
 
 impl Reading {
-    /// The feature that the cluster's format must support before a query may read a collection of this
-    /// type in this way.
-    pub(crate) fn feature(&self, of_type: CollectionType) -> Feature {
-        if matches!(self, Self::Item { .. } | Self::Items { .. }) {
-            Feature::Lists
-        } else {
-            of_type.feature()
-        }
-    }
-
     /// Every name and pattern among the arguments of the read.
     pub(crate) fn texts(&self) -> Vec<&Bytes> {
         match self {

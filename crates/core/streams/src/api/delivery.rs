@@ -2,7 +2,7 @@
 //! token. A token is valid until its entry is settled or delivered again, so a former owner of an
 //! entry can't settle it.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 
 use super::jobs::JobResult;
@@ -23,10 +23,6 @@ pub struct Fetch {
 }
 
 impl Fetch {
-    pub(crate) fn feature(&self) -> Feature {
-        self.receiver.feature(Feature::Tokens)
-    }
-
     /// The group read that delivers the same entries.
     pub fn as_read(&self) -> ReadGroup {
         ReadGroup {
@@ -118,7 +114,7 @@ impl Action {
         .map_or(0, Bytes::len)
     }
 
-    /// Whether the action needs [`Feature::Reasons`].
+    /// Whether the action has a reason for a retry, or a reason or a delay for a release.
     pub(crate) fn is_extended(&self) -> bool {
         match self {
             Self::Retry { reason, .. } => !reason.is_empty(),

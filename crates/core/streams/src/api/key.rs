@@ -1,7 +1,5 @@
 //! What every key has: a type, and perhaps an expiry.
 
-use base::Feature;
-
 use super::collection::CollectionType;
 
 /// The type of a key.
@@ -10,16 +8,6 @@ pub enum KeyType {
     Stream,
     String,
     Collection(CollectionType),
-}
-
-impl KeyType {
-    /// The feature that the cluster's format must support before a scan may ask for this key type.
-    pub fn feature(self) -> Feature {
-        match self {
-            Self::Stream | Self::String => Feature::Strings,
-            Self::Collection(of_type) => of_type.feature(),
-        }
-    }
 }
 
 /// The time at which a key expires.

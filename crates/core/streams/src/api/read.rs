@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 
 /// XREADGROUP over streams of one shard, in the caller's order.
@@ -19,12 +19,6 @@ pub struct ReadGroup {
     pub claim_idle_ms: Option<u64>,
     pub receiver: Receiver,
     pub streams: Vec<(Bytes, ReadFrom)>,
-}
-
-impl ReadGroup {
-    pub(crate) fn feature(&self) -> Feature {
-        self.receiver.feature(Feature::Streams)
-    }
 }
 
 /// How a worker receives the entries of a read. This decides whether the worker can hold an entry
@@ -45,17 +39,6 @@ pub enum Receiver {
 }
 
 impl Receiver {
-    /// The feature that the cluster's format must have for a read with this receiver. `at_least` is the
-    /// feature that the read needs by itself.
-    pub(crate) fn feature(self, at_least: Feature) -> Feature {
-        match self {
-            Self::OwnReply => at_least,
-            Self::SharedReply => Feature::RulesV10,
-            Self::Call(_) => Feature::RulesV14,
-            Self::ContinuedReply => Feature::ContinuedReads,
-        }
-    }
-
     /// Whether the reply may have entries of other reads.
     pub(crate) fn shares_reply(self) -> bool {
         matches!(self, Self::SharedReply | Self::ContinuedReply)

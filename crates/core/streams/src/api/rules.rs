@@ -294,7 +294,7 @@ impl Rules {
         match self {
             Self::V1 => Feature::Streams,
             Self::V10 => Feature::RulesV10,
-            Self::V11 => Feature::Archive,
+            Self::V11 => Feature::RulesV11,
             Self::V12 => Feature::RulesV12,
             Self::V13 => Feature::RulesV13,
             Self::V14 => Feature::RulesV14,

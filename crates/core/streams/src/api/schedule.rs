@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -157,16 +157,6 @@ pub struct ScheduledPage {
 }
 
 impl Schedule {
-    pub(crate) fn feature(&self) -> Feature {
-        if self.no_overlap || matches!(self.naming, Naming::Request(_)) {
-            Feature::ScheduleGuards
-        } else if self.when.repeat().is_some() {
-            Feature::Repeats
-        } else {
-            Feature::Schedules
-        }
-    }
-
     /// The size of the command's key, and of the scheduled entry's name and fields.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.naming.name().map_or(0, Bytes::len) + self.fields.encoded_bytes()

@@ -1,6 +1,6 @@
 //! Scripts as commands, and their replies. The language is in the crate `script`.
 
-use base::{Feature, Format};
+use base::Feature;
 use bytes::Bytes;
 use script::{Program, Version};
 
@@ -84,25 +84,8 @@ pub enum Edition {
 }
 
 impl Edition {
-    /// The edition in which clients send commands.
+    /// The edition in which clients send commands and scripts. The others only replay older logs.
     pub const NEWEST: Self = Self::Sixth;
-
-    /// The newest edition that a cluster with this format allows.
-    pub fn of(format: Format) -> Self {
-        if format.has(Feature::SixthEdition) {
-            Self::Sixth
-        } else if format.has(Feature::FifthEdition) {
-            Self::Fifth
-        } else if format.has(Feature::FourthEdition) {
-            Self::Fourth
-        } else if format.has(Feature::ThirdEdition) {
-            Self::Third
-        } else if format.has(Feature::SecondEdition) {
-            Self::Second
-        } else {
-            Self::First
-        }
-    }
 
     /// The oldest edition that can run `program`.
     pub fn of_program(program: &Program) -> Self {

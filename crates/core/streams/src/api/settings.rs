@@ -1,8 +1,6 @@
 //! The settings of a shard that can change while it runs. They are part of the state and change by
 //! a command, so every replica applies a new value at the same place in the log.
 
-use base::Feature;
-
 use super::limits::{
     BLOCK_BYTES_DEFAULT, BLOCK_BYTES_MAX, BLOCK_ENTRIES_DEFAULT, BLOCK_ENTRIES_MAX,
     COLLECTIONS_BYTES_MAX, IDEMPOTENCE_IDS_MAX, IDEMPOTENCE_MS_MAX, STRINGS_BYTES_MAX,
@@ -55,11 +53,6 @@ impl Default for ShardSettings {
 }
 
 impl ShardSettings {
-    /// The feature that the cluster's format must have before a shard may get these settings.
-    pub fn feature(&self) -> Feature {
-        if self.value_limits.is_some() { Feature::ValueLimits } else { Feature::Streams }
-    }
-
     /// All numbers but `value_limits`, in the order in which they are encoded.
     pub(crate) fn numbers(&self) -> [u64; 5] {
         let Self { revision, block_entries_max, block_bytes_max, .. } = *self;

@@ -2,7 +2,6 @@
 //! keep beside their streams.
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
-use base::Feature;
 use bytes::Bytes;
 
 use super::key::ExpireTime;
@@ -58,24 +57,6 @@ impl StringCommand {
             | Self::ExtendLock { owner, .. }
             | Self::LockLifetime { owner, .. } => vec![owner],
             Self::GetExpire { .. } | Self::GetDelete { .. } | Self::Increment { .. } => Vec::new(),
-        }
-    }
-
-    /// The feature that the cluster's format must support before the command may enter a Raft log.
-    pub(crate) fn feature(&self) -> Feature {
-        match self {
-            Self::ExtendLock { extension, .. } => match extension {
-                Extension::Set | Extension::Replace | Extension::Add => Feature::Strings,
-                Extension::Shorten => Feature::ShortenedLocks,
-            },
-            Self::Set { .. }
-            | Self::GetExpire { .. }
-            | Self::GetDelete { .. }
-            | Self::Append { .. }
-            | Self::Increment { .. }
-            | Self::DeleteIf { .. }
-            | Self::Unlock { .. }
-            | Self::LockLifetime { .. } => Feature::Strings,
         }
     }
 

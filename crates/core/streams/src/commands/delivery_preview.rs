@@ -67,7 +67,7 @@ pub(super) fn stream_with_last(view: View<'_>, read: &ReadGroup) -> Option<usize
 /// entry, or the group has no dead-letter stream.
 fn first_fate(view: View<'_>, key: &[u8], read: &ReadGroup, from: ReadFrom) -> Option<Fate> {
     let group = view.group(key, &read.group)?;
-    group.dead_letter_key().filter(|_| !group.is_held(view.now_ms()))?;
+    group.dead_letter_key().filter(|_| !group.is_paused_or_throttled(view.now_ms()))?;
     let rules = view.rules();
     match from {
         ReadFrom::New => {
@@ -121,7 +121,7 @@ pub(crate) fn would_deliver(view: View<'_>, read: &ReadGroup) -> Result<bool, Re
         let Some(consumer) = group.consumer_number(&read.consumer) else { return true };
         let ReadFrom::History(after) = from else { return false };
         let cancelled = group.cancelled_runs_in_history(view.rules(), consumer, *after);
-        !group.is_held(view.now_ms())
+        !group.is_paused_or_throttled(view.now_ms())
             && history(group, consumer, *after).chain(cancelled).next().is_some()
     };
     Ok(ready_ms(view, read).is_some_and(|at_ms| at_ms <= view.now_ms())

@@ -121,7 +121,7 @@ impl ApplyContext<'_> {
             keys_read: 0,
         };
         let entries = match from {
-            _ if reader.group.is_held(now_ms) => Vec::new(),
+            _ if reader.group.is_paused_or_throttled(now_ms) => Vec::new(),
             ReadFrom::New => reader.deliver_new(read)?,
             ReadFrom::History(after) => {
                 reader.end_own_cancelled_runs(after);

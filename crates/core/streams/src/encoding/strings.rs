@@ -53,13 +53,12 @@ numbered! {
 
 #[cfg(test)]
 mod tests {
-    use base::Format;
 
     use super::*;
     use crate::api::command::Command;
 
     #[test]
-    fn shortening_a_lock_has_these_bytes_and_waits_for_format_11() {
+    fn shortening_a_lock_has_these_bytes() {
         let command = Command::String(StringCommand::ExtendLock {
             key: "a".into(),
             owner: "1".into(),
@@ -67,7 +66,6 @@ mod tests {
             extension: Extension::Shorten,
         });
         assert_eq!(command.encode(), b"\x01\x50\x08\x01a\x011\x05\x03"[..]);
-        assert_eq!(command.feature().since(), Format::of(11u32));
         assert_eq!(Command::decode(&command.encode()), Ok(command));
     }
 }

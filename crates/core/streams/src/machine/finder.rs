@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base::EntryId;
 
-use super::places::{Place, Places};
+use super::places::{BlockSpan, Places};
 use crate::api::error::Fault;
 use crate::api::id::{BlockKey, StreamNumber};
 use crate::api::reply::{Entry, EntryRef};
@@ -93,7 +93,9 @@ impl<'a> Finder<'a> {
                 }
             }
             Index::Past(places, block) => {
-                let Some(Place { key, span }) = places.locate(number, id) else { return Ok(None) };
+                let Some(BlockSpan { key, span }) = places.locate(number, id) else {
+                    return Ok(None);
+                };
                 (span, Source::Sealed(block(key).ok_or(Fault::BlockMissing(key))?))
             }
         };

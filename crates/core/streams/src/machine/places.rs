@@ -17,10 +17,10 @@ use crate::shard::state::State;
 
 /// The blocks that held the entries of one reply, each with the deletions that it had then. Sorted by stream and id.
 #[derive(Clone, Debug, Default)]
-pub struct Places(Vec<Place>);
+pub struct Places(Vec<BlockSpan>);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct BlockSpan {
     pub(super) key: BlockKey,
     pub(super) span: Span,
 }
@@ -40,7 +40,7 @@ impl Places {
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.0.capacity() * size_of::<Place>()
+        self.0.capacity() * size_of::<BlockSpan>()
     }
 
     /// Replaces the references in the reply for which these places were found by the entries, as they were then.
@@ -53,13 +53,13 @@ impl Places {
     }
 
     /// The only block that can have contained the entry.
-    pub(super) fn locate(&self, stream: StreamNumber, id: EntryId) -> Option<Place> {
+    pub(super) fn locate(&self, stream: StreamNumber, id: EntryId) -> Option<BlockSpan> {
         let at = self.0.partition_point(|it| (it.key.stream, it.span.last()) < (stream, id));
         self.0.get(at).copied().filter(|place| place.covers(stream, id))
     }
 }
 
-impl Place {
+impl BlockSpan {
     fn covers(&self, stream: StreamNumber, id: EntryId) -> bool {
         self.key.stream == stream && self.span.covers(id)
     }
@@ -72,20 +72,20 @@ impl State {
         blocks: &dyn Blocks,
         reply: &Reply<EntryRef>,
     ) -> Result<(Places, Vec<BlockOfReply>), Fault> {
-        let mut places: Vec<Place> = Vec::new();
+        let mut places: Vec<BlockSpan> = Vec::new();
         reply.try_each_entry(|entry| {
             // The following entries are mostly in the same block.
             if !places.last().is_some_and(|last| last.covers(entry.stream, entry.id))
                 && let Some(stream) = self.numbered(entry.stream)
                 && let Some(span) = stream.locate(blocks, entry.id)?
             {
-                places.extend(stream.key_of_block(&span).map(|key| Place { key, span }));
+                places.extend(stream.key_of_block(&span).map(|key| BlockSpan { key, span }));
             }
             Ok(())
         })?;
         places.sort_by_key(|place| (place.key.stream, place.span.first()));
         places.dedup_by_key(|place| place.key);
-        let block_of = |place: &Place| BlockOfReply {
+        let block_of = |place: &BlockSpan| BlockOfReply {
             key: place.key,
             unsaved: self.numbered(place.key.stream).and_then(|it| it.unsaved_block(&place.span)),
         };

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use base::{Entropy, Feature, SeededEntropy};
+use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
 use streams::collection::CollectionType::{self, Hash, List, Set, SortedSet};
 use streams::collection::{
@@ -310,26 +310,11 @@ fn restored(shard: &mut Stored) -> Stored {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
-fn every_piece_of_a_large_collection_waits_for_the_format_with_collections() {
+fn a_large_collection_is_restored_from_several_pieces() {
     let mut shard = Stored::default();
     shard.apply(NOW, &on("a", set_scores((0..30_000).map(|member| (member, member % 7)))));
-    let pieces = shard.export();
-    assert!(pieces.len() > 1);
-    for piece in pieces {
-        assert_eq!(
-            Command::Key(KeyCommand::Restore { attempt: 1, piece }).feature(),
-            Feature::Collections
-        );
-    }
+    assert!(shard.export().len() > 1);
     assert_eq!(contents(&mut restored(&mut shard)), contents(&mut shard));
-}
-
-#[test]
-fn the_restore_of_a_list_waits_for_the_format_with_lists() {
-    let mut shard = Stored::default();
-    shard.apply(NOW, &on("a", push(End::Lowest, (0..3).map(name))));
-    let restore = Command::Key(KeyCommand::Restore { attempt: 1, piece: shard.export().remove(0) });
-    assert_eq!(restore.feature(), Feature::Lists);
 }
 
 #[test]

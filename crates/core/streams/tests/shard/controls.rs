@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base::{EntryId, Feature, SlotId};
+use base::{EntryId, SlotId};
 use streams::command::{
-    Command, DeliveryCommand, GroupCommand, KeyCommand, SettlementCommand, ShardCommand, Stamp,
+    Command, DeliveryCommand, GroupCommand, SettlementCommand, ShardCommand, Stamp,
 };
 use streams::controls::Holds;
 use streams::delivery::{Action, Settled, Token};
 use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX, ORDER_SCAN_MAX};
 use streams::query::Query;
 use streams::reply::{Entry, PendingStatus, Reply};
-use streams::restore::Piece;
 use streams::split::SplitStep;
 
 use crate::script::{Request, Words, command, shown};
@@ -238,29 +237,6 @@ fn upkeep_that_was_proposed_before_a_pause_gives_nothing_up_during_it() {
     assert_eq!(shard.apply(Stamp { now_ms: 200 }, &due), Reply::Count(0));
     run(&mut shard, 200, "xgroup resume s g");
     assert_eq!(shard.apply(Stamp { now_ms: 200 }, &due), Reply::Count(1));
-}
-
-#[test]
-fn a_backup_with_controls_a_pause_or_blocked_entries_waits_for_their_format() {
-    let feature_of =
-        |piece: Piece| Command::Key(KeyCommand::Restore { attempt: 1, piece }).feature();
-    let cases: [(&str, &[&str], Feature); 6] = [
-        ("ackwait 100", &[READ], Feature::Restore),
-        ("orderby k", &[], Feature::Controls),
-        ("maxpending 5", &[], Feature::Controls),
-        ("jitter 5", &[], Feature::Controls),
-        ("ackwait 100", &["xgroup pause s g"], Feature::Controls),
-        ("orderby k", &[READ, "xgroup setpolicy s g ackwait 100"], Feature::Controls),
-    ];
-    for (policy, lines, feature) in cases {
-        let mut shard = shard_with(policy);
-        fill(&mut shard, 2, "k a");
-        for line in lines {
-            run(&mut shard, 1, line);
-        }
-        let [piece] = shard.export().try_into().unwrap();
-        assert_eq!(feature_of(piece), feature, "{policy} {lines:?}");
-    }
 }
 
 /// Splits a shard right below the slot of the stream `s`, and returns the new shard.

@@ -205,11 +205,6 @@ fn a_shard_under_older_rules_refuses_a_backup_with_outcomes_cancelled_jobs_or_pr
             Some(Reply::Refused(Refusal::NotRestorable).into())
         );
         assert!(restore(&mut shard, Rules::V17).is_ok());
-        let restores = shard
-            .export()
-            .into_iter()
-            .map(|piece| Command::Key(KeyCommand::Restore { attempt: 1, piece }));
-        assert!(restores.into_iter().any(|it| it.feature() == base::Feature::Jobs));
     }
 }
 

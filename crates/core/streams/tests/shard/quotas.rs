@@ -1,6 +1,6 @@
 //! The bounds of turns and reasons, and quotas and repeats in splits and backups.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use streams::Rules;
 use streams::command::{Command, KeyCommand, Stamp};
 use streams::error::Refusal;
@@ -117,7 +117,7 @@ fn quotas_reasons_and_repeats_move_with_their_stream_at_a_split() {
 
 /// A node with an older program may log the piece all the same, and its own replica refuses it.
 #[test]
-fn a_backup_with_quotas_reasons_or_repeats_needs_format_13_and_its_rules() {
+fn a_backup_with_quotas_reasons_or_repeats_needs_the_rules_that_have_them() {
     for line in [
         "xgroup setpolicy s g maxbacklog 5",
         "xnack s g fail 1-0 reason timeout",
@@ -130,7 +130,6 @@ fn a_backup_with_quotas_reasons_or_repeats_needs_format_13_and_its_rules() {
         run(&mut shard, 1, line);
         let [piece] = shard.export().try_into().unwrap();
         let restore = Command::Key(KeyCommand::Restore { attempt: 1, piece });
-        assert_eq!(restore.feature().since(), Feature::Quotas.since(), "{line}");
         for (rules, reply) in
             [(Rules::V12, Reply::Refused(Refusal::NotRestorable)), (Rules::V13, Reply::Count(1))]
         {

@@ -3,7 +3,7 @@
 
 mod sequences;
 
-use base::{Entropy, Feature, SeededEntropy, SlotId};
+use base::{Entropy, SeededEntropy, SlotId};
 use bytes::Bytes;
 use streams::command::{
     Command, KeyCommand, ScheduleCommand, ShardCommand, Stamp, Step, Transaction,
@@ -344,17 +344,6 @@ fn backup() -> Piece {
     fill(&mut shard, "s", 3, 300);
     let [piece] = shard.export().try_into().unwrap();
     piece
-}
-
-#[test]
-fn a_backup_with_scheduled_entries_waits_for_their_format() {
-    let mut piece = backup();
-    assert_eq!(
-        Command::Key(KeyCommand::Restore { attempt: 1, piece: piece.clone() }).feature(),
-        Feature::Schedules
-    );
-    piece.parts.truncate(1);
-    assert_eq!(Command::Key(KeyCommand::Restore { attempt: 1, piece }).feature(), Feature::Restore);
 }
 
 #[test]

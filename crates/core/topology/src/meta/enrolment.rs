@@ -55,7 +55,7 @@ impl Meta {
 
 #[cfg(test)]
 mod tests {
-    use base::{Feature, Format};
+    use base::Format;
 
     use super::super::{Addresses, FORMAT_SETTING, MetaCommand, MetaReply};
     use super::*;
@@ -138,6 +138,5 @@ mod tests {
         let command = MetaCommand::Members(Renew(NodeId(2)));
         assert_eq!(command.encode(), b"\x01\x14\x02\0\0\0\0\0\0\0");
         assert_eq!(MetaCommand::decode(&command.encode()), Ok(command));
-        assert_eq!(Renew(NodeId(2)).feature(), Feature::Enrolment);
     }
 }

@@ -124,30 +124,6 @@ pub(super) fn read_id_or_0(from: &mut impl io::Read) -> io::Result<Option<NodeId
     Ok(Some(NodeId::deserialize_reader(from)?).filter(|node| node.0 != 0))
 }
 
-impl MemberChange {
-    /// The feature that the cluster's format must have before the change may enter the log.
-    pub fn feature(&self) -> Feature {
-        match self {
-            Self::AddStandby { .. } | Self::Switch(_) | Self::Switched(_) | Self::LeaderZone(_) => {
-                Feature::Standbys
-            }
-            Self::SkipTo(_) => Feature::SkippedIds,
-            Self::Renew(_) => Feature::Enrolment,
-            Self::SetZone { .. } => Feature::Zones,
-            Self::SetAddresses { .. } => Feature::NewAddresses,
-            Self::Add { .. }
-            | Self::Joined(_)
-            | Self::Drain(_)
-            | Self::Undrain(_)
-            | Self::Remove(_)
-            | Self::Gone(_)
-            | Self::Replicas(_)
-            | Self::Move { .. }
-            | Self::Moved { .. } => Feature::Members,
-        }
-    }
-}
-
 impl Meta {
     /// Which nodes have the replicas of each shard and of the meta group. Empty before cluster format 7.
     pub fn placements(&self) -> &BTreeMap<ShardId, Placement> {

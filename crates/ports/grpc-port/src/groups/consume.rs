@@ -6,7 +6,7 @@
 
 use std::mem::take;
 
-use base::{Feature, slot_of};
+use base::slot_of;
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{FutureExt, StreamExt, TryStreamExt};
@@ -25,9 +25,7 @@ use crate::convert::fields_bytes;
 use crate::framing::Responses;
 use crate::heartbeat::Heartbeats;
 use crate::leaders;
-use crate::limits::{
-    FETCHES_MAX, ITEMS_MAX, PLENTY_ENTRIES, RUST_CLIENT_MESSAGE_BYTES, SETTLING_MAX,
-};
+use crate::limits::{FETCHES_MAX, ITEMS_MAX, PLENTY_ENTRIES, SETTLING_MAX};
 
 /// With more credit than this, a call's bytes are not limited.
 const UNLIMITED_BYTES: i64 = i64::MAX / 2;
@@ -81,9 +79,6 @@ pub(super) async fn start(
 ) -> Result<Responses<v1::ConsumeResponse>, CallFailure> {
     // Also shows that this node reaches a majority, before the call is accepted.
     let ack_wait_ms = group.status().await?.policy.and_then(|it| it.ack_wait_ms).unwrap_or(0);
-    // Only `weir-client` opens a call with this credit. Its first release states no limit.
-    let is_rust_client = first.credit_entries == 0 && first.credit_bytes == 1;
-    let default = if is_rust_client { RUST_CLIENT_MESSAGE_BYTES } else { message_bytes_default };
     let watch = first.watch_tokens.then(|| {
         let mut watch = TokenWatch::new(group.clone());
         watch.add(first.held_tokens.iter().filter_map(|token| parse_token(token)));
@@ -92,7 +87,11 @@ pub(super) async fn start(
     let name_leader = naming_leader(&group);
     let mut call = Consume {
         group,
-        client: Client::new(take(&mut first.consumer), first.message_bytes_max, default),
+        client: Client::new(
+            take(&mut first.consumer),
+            first.message_bytes_max,
+            message_bytes_default,
+        ),
         requests,
         credit_entries: 0,
         credit_bytes: if first.credit_bytes == 0 { i64::MAX } else { 0 },
@@ -182,15 +181,11 @@ impl Consume {
     /// Returns the credit that a fetch has not used, and notes what it has found.
     fn note_fetched(&mut self, asked_count: u64, found_count: u64) {
         self.credit_entries = self.credit_entries.saturating_add(asked_count - found_count);
-        // Overlapping fetches could each use the same bytes of credit. Under older rules, each must know what the one
-        // before it has delivered.
-        let may_overlap = || {
-            self.credit_bytes > UNLIMITED_BYTES
-                && self.group.backend.shards.format().has(Feature::RulesV14)
-        };
+        // Overlapping fetches could each use the same bytes of credit.
+        let may_overlap = self.credit_bytes > UNLIMITED_BYTES;
         if found_count < asked_count {
             self.supply = Supply::Short;
-        } else if found_count >= PLENTY_ENTRIES && may_overlap() {
+        } else if found_count >= PLENTY_ENTRIES && may_overlap {
             self.supply = Supply::Plenty;
         }
     }
@@ -235,7 +230,6 @@ impl Consume {
         }
         if !request.settlements.is_empty() {
             let settlements = messages::settlements(request.settlements)?;
-            self.client.recipient.last_delivery.note_settlements(&settlements);
             if let Some(watch) = &mut self.watch {
                 watch.note_settlements(&settlements);
             }

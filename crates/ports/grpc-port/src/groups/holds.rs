@@ -9,9 +9,8 @@ use port_common::group::GroupCall;
 use port_common::group::workers::has_no_worker;
 use streams::command::{Command, GroupCommand};
 use streams::controls::{BlockingKey, Holds, KeyBacklog, Pause};
-use streams::query::Query;
 use streams::quotas::QuotaUsage;
-use streams::reply::{GroupStatus, Reply};
+use streams::reply::GroupStatus;
 use weir_proto::v1;
 
 use super::messages;
@@ -70,11 +69,9 @@ pub(super) async fn holds(
     })
 }
 
-/// `None` also if the cluster's format lacks the query.
+/// `None` also if the query fails, as for a user who may not ask.
 async fn oldest_unacknowledged(call: &GroupCall) -> Option<v1::EntryId> {
-    let query = Query::OldestUnacknowledged { key: call.key.clone(), group: call.group.clone() };
-    let Ok(Reply::Ids(ids)) = call.backend.read(query).await else { return None };
-    ids.first().copied().map(convert::id_message)
+    call.backend.oldest_unacknowledged(&call.key, &call.group).await.ok()?.map(convert::id_message)
 }
 
 /// Whether the group lacks a worker. Fails for a user who may not see the group's consumers.

@@ -34,7 +34,7 @@ pub(super) fn shards() -> Arc<FakeShards> {
         peers: (1..=3).map(peer).collect(),
         shards: vec![shard],
         node_id_next: 4,
-        format: Format::FIRST,
+        format: Format::OLDEST,
         ..NodeStatus::default()
     };
     let shards = FakeShards::new(4, Arc::new(ManualClock::at(1))).with_placement(|_| SHARD);

@@ -69,7 +69,7 @@ fn table() -> Vec<(Outcome, Code, &'static str, &'static str)> {
         (Err(ProposeError::Overloaded("memory")), ResourceExhausted, "OVERLOADED", "NONE"),
         (Err(ProposeError::DiskFull(NodeId(3))), ResourceExhausted, "DISK_FULL", "NONE"),
         (
-            Err(ProposeError::NeedsFormat { needed: Format::of(7u32), used: Format::FIRST }),
+            Err(ProposeError::NeedsFormat { needed: Format::NEWEST, used: Format::OLDEST }),
             Failed,
             "FORMAT_TOO_OLD",
             "NONE",

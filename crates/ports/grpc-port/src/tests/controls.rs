@@ -1,6 +1,5 @@
 //! The controls of a policy in requests that have them or not, and pauses.
 
-use base::Format;
 use streams::command::{Command, GroupCommand};
 use streams::error::Refusal;
 use streams::policy::{Policy, PolicyOption, Value};
@@ -38,7 +37,6 @@ async fn propose(server: &TestServer, change: Change) -> Command {
 #[tokio::test]
 async fn only_an_update_that_names_the_controls_replaces_them() {
     let server = TestServer::start().await;
-    server.shards.update_status(|status| status.format = Format::NEWEST);
     for (controls, pending_max) in [(None, Some(5)), (Some(v1::Controls::default()), None)] {
         let Command::Group(GroupCommand::UpdatePolicy { patch, .. }) =
             update(&server, controls).await
@@ -52,7 +50,6 @@ async fn only_an_update_that_names_the_controls_replaces_them() {
 #[tokio::test]
 async fn a_patch_changes_only_the_options_that_it_lists() {
     let server = TestServer::start().await;
-    server.shards.update_status(|status| status.format = Format::NEWEST);
     let options = vec!["pending_max".into(), "deliveries_max".into()];
     let policy = Some(v1::Policy { deliveries_max: 6, protect: true, ..Default::default() });
     let command = propose(&server, Change::Patch(v1::PolicyPatch { options, policy })).await;

@@ -92,7 +92,6 @@ async fn a_fetch_that_is_under_way_delivers_before_the_call_has_stopped() {
 async fn fetches_overlap_only_after_one_has_used_all_its_credit() {
     for (found_count, under_way_count) in [(9, 1), (10, 2)] {
         let server = TestServer::start().await;
-        server.shards.update_status(|status| status.format = base::Format::NEWEST);
         let mut call = Call::fetching(&server, fetched(found_count)).await;
         server.shards.release();
         call.response().await;

@@ -186,7 +186,6 @@ async fn groups_need_the_password() {
 async fn a_declaration_never_drops_an_option_in_silence() {
     let server = with_idle_group().await;
     let groups = GroupsService::new(server.handle.clone(), server.stopping.clone());
-    server.shards.update_status(|status| status.format = base::Format::NEWEST);
     let declare = async |options: &[&str], policy| {
         let options = options.iter().map(|it| it.to_string()).collect();
         let patch = Some(v1::PolicyPatch { options, policy: Some(policy) });

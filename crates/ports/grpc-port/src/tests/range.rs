@@ -2,7 +2,7 @@
 
 use base::EntryId;
 use fake_shards::Request;
-use port_common::limits::UNBOUNDED_PAGE_ENTRIES_FIRST;
+use port_common::limits::PAGE_ENTRIES_FIRST;
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, GroupInfo, Reply, StreamInfo, StreamSummary};
@@ -75,7 +75,7 @@ async fn pages_are_bounded_in_bytes_and_the_next_query_adapts_to_the_size_of_ent
         _ => None,
     };
     let counts = Vec::from_iter(server.shards.recorded().into_iter().filter_map(count));
-    assert_eq!(counts[0], UNBOUNDED_PAGE_ENTRIES_FIRST);
+    assert_eq!(counts[0], PAGE_ENTRIES_FIRST);
     assert!(counts[1..].iter().all(|count| *count <= 3), "{counts:?}");
 }
 

@@ -25,7 +25,6 @@ struct Rig {
 impl Rig {
     fn new() -> Self {
         let shards = Arc::new(FakeShards::new(1, base::ManualClock::at(0).into()));
-        shards.update_status(|status| status.format = base::Format::NEWEST);
         Self { shards, counts: DeadLetterCounts::default(), letters: BTreeMap::new(), last_ms: 0 }
     }
 

@@ -102,9 +102,6 @@ impl GroupCall {
 
     /// The retention that the stream has without one of its own.
     async fn retention_of_prefix(&self) -> Result<Retention, CallFailure> {
-        if !self.backend.shards.format().has(Feature::Defaults) {
-            return Ok(Retention::default());
-        }
         let all = self.backend.list_defaults().await?;
         let longest = all
             .iter()
@@ -255,11 +252,8 @@ impl GroupCall {
             return Ok(wanted);
         }
         let present = present.unwrap_or_default();
-        let command = if self.backend.shards.format().has(Feature::PolicyPatches) {
-            self.patch_command(PolicyPatch::of(&wanted, |it| wanted.get(it) != present.get(it)))
-        } else {
-            self.policy_command(Some(wanted.clone()))?
-        };
+        let changed = PolicyPatch::of(&wanted, |it| wanted.get(it) != present.get(it));
+        let command = self.patch_command(changed);
         match self.write_as(Operation::SetPolicy, command).await {
             Err(failure) if failure.code() == Code::PermissionDenied => {
                 Err(failure.explained(&difference(&present, &wanted)))

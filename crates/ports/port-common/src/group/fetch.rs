@@ -8,8 +8,8 @@ use std::mem::take;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use base::ShardId;
 use base::planted::{Bug, is_planted};
-use base::{Feature, ShardId};
 use bytes::Bytes;
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -25,7 +25,6 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::call::GroupCall;
-use super::legacy::LastDelivery;
 use crate::failure::{CallFailure, OUT_OF_MEMORY};
 use crate::limits::{DELIVERIES_BYTES_MAX, ITEMS_MAX};
 use crate::range::entry_bytes;
@@ -41,7 +40,6 @@ pub struct Recipient {
     consumer: Bytes,
     /// The id of the recipient's call, if that call lasts over many fetches.
     call: Option<Arc<OnceLock<CallId>>>,
-    pub last_delivery: LastDelivery,
     /// Cancelled when the consumer takes back its credit for more deliveries. A fetch then stops
     /// waiting.
     pub stop: CancellationToken,
@@ -65,8 +63,7 @@ type Unsent = Arc<Mutex<Deliveries>>;
 impl Recipient {
     /// A recipient for a call that fetches once.
     pub fn new(consumer: Bytes) -> Self {
-        let stop = CancellationToken::new();
-        Self { consumer, call: None, last_delivery: LastDelivery::default(), stop }
+        Self { consumer, call: None, stop: CancellationToken::new() }
     }
 
     /// Adapts the recipient to a call that fetches again while it still holds deliveries.
@@ -75,31 +72,22 @@ impl Recipient {
         Self { call: Some(Arc::default()), ..self }
     }
 
-    async fn receiver(&self, call: &GroupCall) -> Receiver {
-        match &self.call {
-            Some(id) if call.backend.shards.format().has(Feature::RulesV14) => {
-                Receiver::Call(id.get().copied())
-            }
-            Some(_) if self.last_delivery.is_unsettled(call).await => Receiver::SharedReply,
-            Some(_) | None => Receiver::OwnReply,
-        }
+    fn receiver(&self) -> Receiver {
+        self.call.as_ref().map_or(Receiver::OwnReply, |id| Receiver::Call(id.get().copied()))
     }
 
     /// The deliveries in the reply to a fetch.
     fn receive(&self, fetch: &Fetch, reply: Reply<Entry>) -> Result<Deliveries, CallFailure> {
-        let (entries, ack_wait_ms, is_last) = match reply {
-            Reply::Fetched { entries, ack_wait_ms, is_last } => (entries, ack_wait_ms, is_last),
+        let (entries, ack_wait_ms) = match reply {
+            Reply::Fetched { entries, ack_wait_ms, .. } => (entries, ack_wait_ms),
             Reply::Nil => return Ok(Deliveries::default()),
             _ => return Err(CallFailure::unexpected_reply("a fetch")),
         };
-        match (entries.first(), fetch.receiver) {
-            (Some(first), Receiver::Call(None)) => {
-                if let Some((known, id)) = self.call.as_ref().zip(CallId::of(first.number)) {
-                    known.get_or_init(|| id);
-                }
-            }
-            (Some(first), Receiver::OwnReply) if is_last => self.last_delivery.receive(first),
-            _ => {}
+        if fetch.receiver == Receiver::Call(None)
+            && let Some(known) = &self.call
+            && let Some(id) = entries.first().and_then(|first| CallId::of(first.number))
+        {
+            known.get_or_init(|| id);
         }
         Ok(Deliveries { entries, ack_wait_ms, ..Deliveries::default() })
     }
@@ -196,7 +184,7 @@ impl GroupCall {
         let is_late = || until.is_some_and(|until| until <= Instant::now());
         let mut subscription: Option<(ShardId, Subscription)> = None;
         loop {
-            let receiver = recipient.receiver(self).await;
+            let receiver = recipient.receiver();
             if fetch.receiver != receiver {
                 fetch.receiver = receiver;
                 subscription = None;
@@ -223,7 +211,6 @@ impl GroupCall {
                     () = left.cancelled() => {}
                     () = recipient.stop.cancelled() => {}
                     () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
-                    () = recipient.last_delivery.maybe_settled(), if receiver == Receiver::SharedReply => {}
                 }
             };
             let reply = self.backend.wait_standing(owner, standing, ended).await?;

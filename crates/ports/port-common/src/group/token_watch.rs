@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::mem::replace;
 
-use base::Feature;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use streams::delivery::{Action, Settled, Token};
@@ -66,7 +65,7 @@ impl TokenWatch {
                 .iter_mut()
                 .filter_map(|(token, is_old)| replace(is_old, true).then_some(*token));
             let older = Vec::from_iter(older);
-            if !older.is_empty() && self.call.backend.shards.format().has(Feature::Jobs) {
+            if !older.is_empty() {
                 self.checking = Some(check(self.call.clone(), older).boxed());
             }
         }

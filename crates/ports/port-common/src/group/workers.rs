@@ -14,10 +14,10 @@ pub fn has_no_worker(group: &GroupStatus, holds: &Holds, consumers: &[ConsumerIn
 
 fn has_entries_ready(group: &GroupStatus, holds: &Holds) -> bool {
     let usage = holds.quotas.unwrap_or_default();
-    let is_held =
+    let is_held_back =
         holds.pause != Pause::None || usage.rate_wait_ms > 0 || holds.is_pending_full == Some(true);
     let lag = group.info.lag.or(group.info.unread).unwrap_or(0);
     let has_free_key =
         usage.keys_in_line > 0 || holds.blocked_count > 0 && group.info.pending_count == 0;
-    !is_held && (lag > holds.blocked_count || has_free_key)
+    !is_held_back && (lag > holds.blocked_count || has_free_key)
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use base::{Feature, Format, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use shard_api::assessment::{Contact, Member, Report, Reports, Role};
@@ -29,8 +29,8 @@ const GROUPS_MAX: usize = 20;
 pub struct Figures {
     pub version: String,
     pub is_ready: bool,
-    /// The shards whose replica on the node has caught up; `None` from an older version.
-    pub caught_up: Option<Vec<u16>>,
+    /// The shards whose replica on the node has caught up.
+    pub caught_up: Vec<u16>,
     /// The shards in which the node grants no vote yet.
     pub quiet: Vec<u16>,
     /// The members to which the node has no connection.
@@ -41,7 +41,7 @@ pub struct Figures {
     pub store_bytes: u64,
     pub archive_bytes: u64,
     pub resident_bytes: u64,
-    /// What the shards hold and may hold; `None` before format 16.
+    /// What the shards hold and may hold. A node of the previous release omits it until it has learnt the format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state_memory_bytes: Option<(u64, u64)>,
     /// When the certificate expires, in seconds since 1970; 0 without certificates.
@@ -81,12 +81,11 @@ pub struct GroupFigures {
     pub oldest_ms: u64,
     /// The length of the group's dead-letter stream.
     pub dead_letters: u64,
-    /// The entries in it that this group has given up; `None` while they are being counted, and before format 17.
+    /// The entries in it that this group has given up; `None` while they are being counted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub own_dead_letters: Option<u64>,
-    /// The entries that were ever removed before the group had handled them; `None` before format 17.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub lost: Option<u64>,
+    /// The entries that were ever removed before the group had handled them.
+    pub lost: u64,
     /// The key of the group's dead-letter stream; empty if the group has none.
     pub dead_letter_key: Vec<u8>,
 }
@@ -105,7 +104,7 @@ impl Figures {
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             is_ready: status.ready,
-            caught_up: Some(caught_up.map(|it| it.shard.0).collect()),
+            caught_up: caught_up.map(|it| it.shard.0).collect(),
             quiet: status.shards.iter().filter(|it| it.is_quiet).map(|it| it.shard.0).collect(),
             unreached: status.peers.iter().filter(is_unreached).map(|it| it.node.0).collect(),
             disk_free_bytes: disk.free_bytes,
@@ -114,7 +113,7 @@ impl Figures {
             store_bytes: disk.store_bytes,
             archive_bytes: status.archive.bytes_on_disk,
             resident_bytes: resident_bytes(),
-            state_memory_bytes: status.format.has(Feature::TypedFigures).then_some((
+            state_memory_bytes: Some((
                 diagnosis.resources.state_memory_bytes,
                 diagnosis.resources.state_memory_limit_bytes,
             )),
@@ -123,8 +122,8 @@ impl Figures {
             append_latency: APPEND_LATENCY.read().0.into(),
             busiest: busiest.rates(now).into_iter().map(|(key, rate)| (key.into(), rate)).collect(),
             shards: facts.led().map(ShardFigures::of).collect(),
-            groups: notable(groups, status.format),
-            problems: problems.map(|it| it.for_peer(status.format)).collect(),
+            groups: notable(groups),
+            problems: problems.map(Problem::for_peer).collect(),
             copies: copies.map(|it| (it.shard.0, it.bytes, it.bytes_per_second)).collect(),
         }
     }
@@ -143,7 +142,7 @@ impl Figures {
             waits_for: None,
             unconnected: problems.iter().filter_map(Problem::unconnected_node).collect(),
             unreached: self.unreached.iter().copied().map(NodeId).collect(),
-            caught_up: self.caught_up.as_ref().map(shards),
+            caught_up: Some(shards(&self.caught_up)),
             quiet: shards(&self.quiet),
             problems,
         }
@@ -154,7 +153,11 @@ impl Figures {
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        serde_json::from_slice(bytes).ok()
+        let mut figures: Self = serde_json::from_slice(bytes).ok()?;
+        // A node of the previous release sends mere text until it has learnt the format. That would show its keys to
+        // every user.
+        figures.problems.retain(|it| it.typed_cause.is_some());
+        Some(figures)
     }
 }
 
@@ -201,7 +204,7 @@ impl ShardFigures {
 }
 
 impl GroupFigures {
-    fn of(((key, group), backlog): (Name, Backlog), format: Format) -> Option<Self> {
+    fn of(((key, group), backlog): (Name, Backlog)) -> Option<Self> {
         let Backlog {
             lag,
             pending,
@@ -211,7 +214,6 @@ impl GroupFigures {
             dead_letter_key,
             ..
         } = backlog;
-        let is_allowed = format.has(Feature::TroubleFigures);
         let dead_letter_key = dead_letter_key.unwrap_or_default();
         if [&key, &group, &dead_letter_key].iter().any(|name| name.len() > NAME_BYTES_MAX) {
             return None;
@@ -223,8 +225,8 @@ impl GroupFigures {
             pending,
             oldest_ms,
             dead_letters,
-            own_dead_letters: own_dead_letters.filter(|_| is_allowed),
-            lost: is_allowed.then_some(backlog.lost),
+            own_dead_letters,
+            lost: backlog.lost,
             dead_letter_key: dead_letter_key.into(),
         })
     }
@@ -235,7 +237,7 @@ impl GroupFigures {
     }
 
     fn failed_count(&self) -> u64 {
-        self.dead_letters_at_most().saturating_add(self.lost.unwrap_or(0))
+        self.dead_letters_at_most().saturating_add(self.lost)
     }
 
     /// Entries that the group has yet to read or to acknowledge.
@@ -245,9 +247,8 @@ impl GroupFigures {
 }
 
 /// Selects the groups that are farthest behind, followed by the remaining groups with the most dead letters and lost entries.
-fn notable(groups: &Groups, format: Format) -> Vec<GroupFigures> {
-    let mut all: Vec<_> =
-        groups.named().into_iter().filter_map(|it| GroupFigures::of(it, format)).collect();
+fn notable(groups: &Groups) -> Vec<GroupFigures> {
+    let mut all: Vec<_> = groups.named().into_iter().filter_map(GroupFigures::of).collect();
     all.sort_by_key(|it| Reverse(it.unhandled()));
     let mut others = all.split_off(all.len().min(GROUPS_MAX));
     others.retain(|it| it.failed_count() > 0);

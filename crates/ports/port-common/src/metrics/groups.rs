@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use base::{Clock, Feature, NodeId, ShardId};
+use base::{Clock, NodeId, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use shard_api::problem::Problem;
@@ -342,9 +342,6 @@ pub fn reached_pending_max(group: &GroupStatus) -> Option<u64> {
 /// Queries the reasons why a group withholds deliveries. It omits the list of blocking keys, so that no block
 /// has to be read.
 async fn holds(shards: &PortShards, (key, group): &Name) -> Holds {
-    if !shards.format().has(Feature::Controls) {
-        return Holds::default();
-    }
     let query =
         Query::Holds { key: key.clone(), group: group.clone(), keys_max: 0, lists_largest: false };
     match shards.read_here(shards.shard_of(key), query).await {

@@ -38,8 +38,6 @@ pub static CERTIFICATE_EXPIRY: AtomicU64 = AtomicU64::new(0);
 /// The counts of requests, indexed by [`Port`].
 pub(super) static REQUESTS: [AtomicU64; Port::ALL.len()] = [const { AtomicU64::new(0) }; _];
 pub(super) static REQUEST_LATENCY: [Histogram; Port::ALL.len()] = [const { Histogram::new() }; _];
-/// When a good backup was last reported to this node, in seconds since 1970.
-static LAST_GOOD_BACKUP: AtomicU64 = AtomicU64::new(0);
 
 /// When this node has last sent each shard to a backup, in seconds since 1970.
 pub(super) static BACKUPS: Mutex<BTreeMap<ShardId, u64>> = const_mutex(BTreeMap::new());
@@ -149,22 +147,6 @@ pub fn observe_requests(port: Port, count: u64, elapsed: Option<Duration>) {
 /// A backup has received a whole shard from this node.
 pub fn observe_backup(shard: ShardId) {
     BACKUPS.lock().insert(shard, SystemClock.wall_ms() / 1000);
-}
-
-/// A client has stored a backup of all keys. Returns the time in seconds since 1970.
-pub fn observe_good_backup() -> u64 {
-    let now_s = SystemClock.wall_ms() / 1000;
-    LAST_GOOD_BACKUP.store(now_s, Ordering::Relaxed);
-    now_s
-}
-
-/// When the last good backup was reported, or 0. Before format 13, only the process that got the report
-/// knows of it.
-pub fn last_backup_s(status: &shard_api::NodeStatus) -> u64 {
-    match status.last_backup_s {
-        0 => LAST_GOOD_BACKUP.load(Ordering::Relaxed),
-        recorded_s => recorded_s,
-    }
 }
 
 pub(super) fn observe_journal_sync(elapsed: Duration) {

@@ -8,7 +8,7 @@ use super::facts::resident_bytes;
 use super::metric::{Metric, Source};
 use super::observations::{
     APPEND_LATENCY, APPENDS, ATOMIC_APPENDS, CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_ACCEPTED,
-    DELIVERIES_EXTENDED, JOURNAL_SYNCS, LOG_LINES_DROPPED, SCRIPTS, STARTED_AT, last_backup_s,
+    DELIVERIES_EXTENDED, JOURNAL_SYNCS, LOG_LINES_DROPPED, SCRIPTS, STARTED_AT,
 };
 use super::refusals::{CONNECTIONS_REFUSED, EVENTS_DROPPED, WRITES_REFUSED, WRITES_UNKNOWN};
 use super::series;
@@ -389,7 +389,7 @@ pub(super) static METRICS: &[Metric] = &[
     Metric {
         name: "weir_backup_success_timestamp_seconds",
         help: "Unix time at which `weir backup` last reported that it has stored all keys, or 0.",
-        source: Source::Fact(|facts| last_backup_s(&facts.status)),
+        source: Source::Fact(|facts| facts.status.last_backup_s),
     },
     Metric {
         name: "weir_copy_received_bytes",

@@ -56,17 +56,14 @@ pub(crate) fn command(
 ) -> Result<Command, SyntaxError> {
     match script {
         Runnable::Lock(script) => lock_command(script, keys, values).map(Command::String),
-        Runnable::Program { program, effects, since, publishes } => {
-            // The shards refuse an edition that the cluster's format lacks.
-            let edition = Edition::of(port.shards.format()).max(since);
-            let callable = effects.iter().filter(|(since, _)| *since <= edition);
+        Runnable::Program { program, effect, publishes } => {
             Ok(Command::Script(Script {
                 program,
                 keys: keys.to_vec(),
                 args: values.to_vec(),
-                effect: callable.map(|(_, effect)| *effect).max().unwrap_or(Effect::Reads),
+                effect,
                 entry_bytes_max: port.options.entry_bytes_max as u64,
-                edition,
+                edition: Edition::NEWEST,
                 // The connection sets these three by its user's rights.
                 scope: KeyScope::Declared,
                 grants: None,

@@ -1,6 +1,5 @@
 //! Applies the connection's [order](super::order) to its next request.
 
-use base::Feature;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 use shard_api::BusListener;
@@ -120,9 +119,7 @@ impl<S: Socket> Connection<S> {
         let shard = shards.shard_of(query.keys().next()?);
         if follows_writes {
             // A shard that refuses writes, as in a fenced cluster, may still answer reads.
-            let may_log = order.may_log_read(shard)
-                && self.pipeline.refuses_until().is_none()
-                && shards.format().has(Feature::RulesV16);
+            let may_log = order.may_log_read(shard) && self.pipeline.refuses_until().is_none();
             return (may_log && shards.read_size(shard, &query) == ReadSize::Loggable)
                 .then_some(Admission::LoggedRead(query));
         }

@@ -69,7 +69,7 @@ impl<S: Socket> Connection<S> {
         .then_some(request)
     }
 
-    /// `None` unless the request in `args` is an append that the cluster's format allows to join, and
+    /// `None` unless the request in `args` is an append that can be joined, and
     /// whose entry is not too large.
     fn joinable(&self, row: &Row) -> Option<Joinable> {
         if row.spec.name != "XADD" {
@@ -78,7 +78,10 @@ impl<S: Socket> Connection<S> {
         let (options, fields_at) = xadd::for_joining(&self.args)?;
         let bytes: usize = self.args[fields_at..].iter().map(Bytes::len).sum();
         let shards = &self.port.shards;
-        (bytes <= self.port.options.entry_bytes_max && shards.format().has(options.feature()))
-            .then(|| Joinable { shard: shards.shard_of(&self.args[1]), options, fields_at })
+        (bytes <= self.port.options.entry_bytes_max).then(|| Joinable {
+            shard: shards.shard_of(&self.args[1]),
+            options,
+            fields_at,
+        })
     }
 }

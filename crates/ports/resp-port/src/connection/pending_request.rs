@@ -20,7 +20,6 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::long_range::LongRange;
 use super::order::OrderClass;
-use super::publishing;
 use crate::dispatch::PendingAnswer;
 use crate::no_reply::{RequestKind, propose_error_text};
 use crate::session::transaction::{ExecReply, aborted_because};
@@ -106,9 +105,6 @@ impl PendingRequest {
             Some(Ok(mut reply)) => {
                 self.limited_user.iter().for_each(|user| hide_keys(&mut reply, user));
                 port.note_unsupported_calls(client, &reply);
-                if !self.has_local {
-                    publishing::publish(&port.shards, &reply);
-                }
                 if self.counts_as_change {
                     port.counters.changes.add(changes_count(&reply));
                 }

@@ -1,5 +1,4 @@
-//! The part of the client's node in publishing for pipelines, scripts and transactions. Before format 15, the messages
-//! of a script arrive in its reply. From then on the replicas publish them, and replies have none.
+//! The part of the client's node in publishing for pipelines and transactions. The replicas publish the messages of scripts.
 
 use std::sync::Arc;
 
@@ -7,17 +6,15 @@ use bytes::Bytes;
 use dialect::commands::publish;
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::reply::ReplyForm;
-use dialect::spec::DocGroup;
 use port_common::shards::PortShards;
 use streams::command::{Command, Step};
-use streams::reply::{Entry, Reply};
-use streams::scripting::Edition;
+use streams::reply::Reply;
 
 use super::order::OrderClass;
 use super::pending_request::PendingRequest;
 use crate::commands::{pubsub, script};
 use crate::dispatch::PendingAnswer;
-use crate::session::transaction::{ExecReply, QueuedRequest, Remainder};
+use crate::session::transaction::QueuedRequest;
 use crate::shared::port::PortState;
 use crate::shared::scripts::Runnable;
 
@@ -34,7 +31,7 @@ pub(super) fn keep_order(
     port: &PortState,
     requests: &mut [QueuedRequest],
 ) -> Result<(), SyntaxError> {
-    let replicas_publish = |request: &QueuedRequest| matches!(request.command(), Some(Command::Script(it)) if it.channels.is_some() && it.edition >= Edition::Fifth);
+    let replicas_publish = |request: &QueuedRequest| matches!(request.command(), Some(Command::Script(it)) if it.channels.is_some());
     let last_script = requests.iter().rposition(replicas_publish).unwrap_or(0);
     for request in &mut requests[..last_script] {
         if let QueuedRequest::Local(spec, args) = request
@@ -51,47 +48,23 @@ pub(super) fn keep_order(
     Ok(())
 }
 
-/// Publishes the messages in the reply to a script or a transaction.
-pub(super) fn publish(shards: &PortShards, reply: &Reply<Entry>) {
-    if let Reply::Transaction(steps) = reply {
-        steps.iter().for_each(|step| publish(shards, step));
-    }
-    if let Reply::Publishing { messages, .. } = reply
-        && let Some(bus) = shards.bus()
-    {
-        messages.iter().for_each(|message| bus.publish(&message.clone().into()));
-    }
-}
-
 impl PendingRequest {
     pub(super) fn may_publish(&self) -> bool {
-        self.class == OrderClass::HeldMessage
-            || self.spec.doc.group == DocGroup::Scripting
-            || self.exec.is_some()
+        self.class == OrderClass::HeldMessage || self.exec.is_some()
     }
 
-    /// Publishes the messages of an answered script or transaction whose client has disconnected.
+    /// Publishes the queued PUBLISH requests of a committed transaction whose client has disconnected.
     pub(super) fn publish_without_client(&self, shards: &PortShards) {
-        match (&self.outcome, &self.exec) {
-            (Some(Ok(reply)), Some(exec)) => publish_remainders(shards, exec, reply),
-            (Some(Ok(reply)), None) => publish(shards, reply),
-            (Some(Err(_)) | None, _) => {}
-        }
-    }
-}
-
-fn publish_remainders(shards: &PortShards, exec: &ExecReply, reply: &Reply<Entry>) {
-    for remainder in exec.remainders(reply) {
-        match remainder {
-            Remainder::Step(step) => publish(shards, step),
-            Remainder::Local(_, spec, args) => {
-                // Its size was checked when it was queued.
-                if spec.publishes()
-                    && let Ok(message) = publish::message_of(args, usize::MAX)
-                    && let Some(bus) = shards.bus()
-                {
-                    bus.publish(&message.into());
-                }
+        let (Some(Ok(reply)), Some(exec), Some(bus)) = (&self.outcome, &self.exec, shards.bus())
+        else {
+            return;
+        };
+        for (_, spec, args) in exec.local_requests(reply) {
+            // Its size was checked when it was queued.
+            if spec.publishes()
+                && let Ok(message) = publish::message_of(args, usize::MAX)
+            {
+                bus.publish(&message.into());
             }
         }
     }

@@ -28,6 +28,5 @@ pub(super) fn is_preparation(command: &Command) -> bool {
 fn names_append(script: &Script) -> bool {
     let Ok(program) = Program::decode(&script.program) else { return true };
     program.computes_names()
-        || callable::named_by(&program)
-            .is_ok_and(|it| it.commands.into_keys().any(callable::may_append))
+        || callable::named_by(&program).is_ok_and(|it| it.into_keys().any(callable::may_append))
 }

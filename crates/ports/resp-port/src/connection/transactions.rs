@@ -20,7 +20,7 @@ use crate::dispatch::PendingAnswer;
 use crate::session::HandlerContext;
 use crate::session::placement::placement_of;
 use crate::session::transaction::{
-    ExecPlan, ExecReply, QueuedRequest, Remainder, ReplyPart, plan, written_error,
+    ExecPlan, ExecReply, QueuedRequest, ReplyPart, plan, written_error,
 };
 use crate::shared::inbox::CloseReason;
 use crate::shared::port::RequestResult;
@@ -261,29 +261,24 @@ impl<S: Socket> Connection<S> {
     pub(super) fn finish_exec(&mut self) -> bool {
         let Some(mut request) = self.replies.take_committed_exec() else { return false };
         if let (Some(exec), Some(Ok(reply))) = (&mut request.exec, &request.outcome) {
-            self.run_remainders(exec, reply);
+            self.run_local_requests(exec, reply);
         }
         self.replies.write_answered(*request, &mut self.output, &self.port, &self.session.client);
         true
     }
 
-    /// Runs a committed transaction's local requests, and publishes the messages of its scripts. Closes the
+    /// Runs a committed transaction's local requests. Closes the
     /// connection if the replies exceed the limit on unsent output.
-    fn run_remainders(&mut self, exec: &mut ExecReply, reply: &Reply<Entry>) {
+    fn run_local_requests(&mut self, exec: &mut ExecReply, reply: &Reply<Entry>) {
         let mut replies = Vec::new();
         let mut replies_bytes = 0;
-        for remainder in exec.remainders(reply) {
-            match remainder {
-                Remainder::Step(step) => publishing::publish(&self.port.shards, step),
-                Remainder::Local(at, spec, args) => {
-                    let written = self.run_queued_local(spec, args);
-                    replies_bytes += written.len();
-                    if replies_bytes > self.port.output_bytes_max(true) {
-                        return self.session.client.inbox.close(CloseReason::Overflow);
-                    }
-                    replies.push((at, written));
-                }
+        for (at, spec, args) in exec.local_requests(reply) {
+            let written = self.run_queued_local(spec, args);
+            replies_bytes += written.len();
+            if replies_bytes > self.port.output_bytes_max(true) {
+                return self.session.client.inbox.close(CloseReason::Overflow);
             }
+            replies.push((at, written));
         }
         for (at, written) in replies {
             exec.parts[at] = ReplyPart::Written(written);
@@ -316,7 +311,7 @@ impl<S: Socket> Connection<S> {
     /// Replies to an EXEC that no shard takes part in.
     fn reply_exec(&mut self, spec: &'static Spec, mut exec: ExecReply) {
         let no_steps = Reply::Transaction(Vec::new());
-        self.run_remainders(&mut exec, &no_steps);
+        self.run_local_requests(&mut exec, &no_steps);
         self.record(spec, &self.args, Duration::ZERO, RequestResult::OK);
         if self.session.take_wants_reply() {
             let protocol = self.session.protocol;

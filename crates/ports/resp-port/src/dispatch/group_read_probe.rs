@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use base::{Feature, ShardId};
+use base::ShardId;
 use port_common::shards::PortShards;
 use shard_api::{Outcome, ProposeError};
 use streams::command::{GroupReadEffect, ReadGroup, ReadLimits, Receiver};
@@ -80,8 +80,7 @@ impl GroupReadProbe {
         }
         let has_entries = shards_to_read(&effects);
         let read_count = has_entries.iter().filter(|has| **has).count();
-        let is_shared = read_count > 1 && self.shards.format().has(Feature::RulesV10);
-        let receiver = if is_shared { Receiver::SharedReply } else { Receiver::OwnReply };
+        let receiver = if read_count > 1 { Receiver::SharedReply } else { Receiver::OwnReply };
         let limits = self.reads.first().map(|(_, read)| read.limits).unwrap_or_default();
         let reads = std::mem::take(&mut self.reads).into_iter().zip(has_entries);
         let parts = reads.map(|((shard, read), has_entries)| Part {

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use base::{EntryId, Feature, ShardId};
+use base::{EntryId, ShardId};
 use bytes::Bytes;
 use port_common::shards::PortShards;
 use shard_api::{Outcome, Pending, ReplyRoom};
@@ -103,7 +103,7 @@ impl SequentialRead {
 
     fn read(&mut self, mut part: Part) -> Stage {
         part.read.limits = self.limits_left;
-        if self.is_size_shared() && self.shards.format().has(Feature::ContinuedReads) {
+        if self.is_size_shared() {
             part.read.receiver = Receiver::ContinuedReply;
         }
         let shard = part.shard;

@@ -1,6 +1,6 @@
 //! Requests to several shards that answer what each test tells them to.
 
-use base::{EntryId, Format};
+use base::EntryId;
 use fake_shards::{FakeShards, Request};
 use port_common::shards::PortShards;
 use shard_api::{ClusterView, ProposeError};
@@ -31,13 +31,8 @@ impl Script {
 }
 
 fn scripted() -> (Script, Arc<PortShards>) {
-    scripted_in(Format::default())
-}
-
-fn scripted_in(format: Format) -> (Script, Arc<PortShards>) {
     let by_letter = |key: &[u8]| ShardId(u16::from(key[0] - b'a'));
     let shards = Arc::new(FakeShards::new(3, Arc::default()).with_placement(by_letter));
-    shards.update_status(|status| status.format = format);
     shards.hold();
     (Script(shards.clone()), PortShards::new(shards, Default::default()))
 }
@@ -66,7 +61,7 @@ fn group_read(streams: &[(&'static str, ReadFrom)]) -> ReadGroup {
 
 #[test]
 fn a_group_read_of_one_shard_is_proposed_without_a_probe() {
-    let (script, shards) = scripted_in(Feature::SkippedNumbers.since());
+    let (script, shards) = scripted();
     let streams = |names: [&'static str; 2]| group_read(&names.map(|name| (name, ReadFrom::New)));
     let mut answer = PendingAnswer::read_group(&shards, streams(["a1", "a2"]));
     assert!(!answer.is_probing());
@@ -177,7 +172,7 @@ fn a_group_read_is_proposed_only_to_shards_with_something_to_deliver() {
 
 #[test]
 fn a_last_delivery_shares_its_reply_with_no_other_shard() {
-    let (script, shards) = scripted_in(Format::NEWEST);
+    let (script, shards) = scripted();
     let probe = |first: GroupReadEffect, second: GroupReadEffect| {
         let read = group_read(&[("a1", ReadFrom::New), ("b1", ReadFrom::New)]);
         let mut answer = PendingAnswer::read_group(&shards, read);
@@ -227,7 +222,7 @@ fn limited_read(
 
 #[test]
 fn a_group_read_with_maxcount_gives_each_stream_what_the_earlier_ones_have_left() {
-    let (script, shards) = scripted_in(Format::NEWEST);
+    let (script, shards) = scripted();
     let limits = ReadLimits { entries: Some(2), bytes: None };
     let mut answer = limited_read(&script, &shards, &["a1", "b1", "c1"], limits);
     let first = script.answer("a", Ok(Reply::Streams(vec![found("a1")])));

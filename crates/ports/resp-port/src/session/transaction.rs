@@ -307,14 +307,6 @@ pub(crate) struct ExecReply {
     pub(crate) is_single: bool,
 }
 
-/// The work that remains at the client's node for one request, after its transaction has been applied.
-pub(crate) enum Remainder<'a> {
-    /// The reply to a step, which may have messages of a script.
-    Step(&'a Reply<Entry>),
-    /// A request that the connection runs itself, with its position in the transaction.
-    Local(usize, &'static Spec, &'a [Bytes]),
-}
-
 impl ExecReply {
     pub(crate) fn has_local(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, ReplyPart::Local(..)))
@@ -329,22 +321,25 @@ impl ExecReply {
         }
     }
 
-    /// The work left for the client's node after the shard's reply to a transaction, in the order of the
-    /// requests. The list ends at the first step that was interrupted or has no reply.
-    pub(crate) fn remainders<'a>(&'a self, reply: &'a Reply<Entry>) -> Vec<Remainder<'a>> {
-        let mut remainders = Vec::new();
-        let Some(mut steps) = self.steps(reply).map(<[_]>::iter) else { return remainders };
+    /// The requests that the connection runs itself after the shard's reply to a transaction, each with its position. The
+    /// list ends at the first step that was interrupted or has no reply.
+    pub(crate) fn local_requests(
+        &self,
+        reply: &Reply<Entry>,
+    ) -> Vec<(usize, &'static Spec, &[Bytes])> {
+        let mut requests = Vec::new();
+        let Some(mut steps) = self.steps(reply).map(<[_]>::iter) else { return requests };
         for (at, part) in self.parts.iter().enumerate() {
             match part {
                 ReplyPart::Step(_) => match steps.next() {
                     None | Some(Reply::Refused(Refusal::Interrupted(_))) => break,
-                    Some(step) => remainders.push(Remainder::Step(step)),
+                    Some(_) => {}
                 },
-                ReplyPart::Local(spec, args) => remainders.push(Remainder::Local(at, spec, args)),
+                ReplyPart::Local(spec, args) => requests.push((at, *spec, &args[..])),
                 ReplyPart::Written(_) => {}
             }
         }
-        remainders
+        requests
     }
 
     /// Writes the reply to EXEC. Returns its text if it is an error.

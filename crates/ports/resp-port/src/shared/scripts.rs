@@ -2,15 +2,14 @@
 //! gets NOSCRIPT sends its script again.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use dialect::protocol::callable::{self, Commands, Named};
+use dialect::protocol::callable::{self, Commands};
 use dialect::protocol::error::SyntaxError;
 use dialect::protocol::lock_script::{LockScript, hash};
 use parking_lot::Mutex;
 use script::{Access, Program};
-use streams::scripting::{Edition, Effect};
+use streams::scripting::Effect;
 
 use crate::limits::{SCRIPTS_BYTES_MAX, SCRIPTS_MAX};
 
@@ -21,10 +20,8 @@ pub(crate) enum Runnable {
     Program {
         /// The compiled script, encoded.
         program: Bytes,
-        /// The effects of the commands that the script may call, each with the first edition that can call it.
-        effects: Arc<[(Edition, Effect)]>,
-        /// The first edition that supports all instructions and commands of the script.
-        since: Edition,
+        /// The strongest effect of the commands that the script may call.
+        effect: Effect,
         publishes: bool,
     },
 }
@@ -38,13 +35,13 @@ impl Runnable {
     }
 
     pub(crate) fn of_program(program: &Program) -> Result<Self, SyntaxError> {
-        let Named { commands, since } = callable::named_by(program)?;
-        let effects = match program.access() {
-            Access::ReadOnly => Arc::default(),
-            Access::ReadWrite => effects_of(program, &commands),
+        let commands = callable::named_by(program)?;
+        let effect = match program.access() {
+            Access::ReadOnly => Effect::Reads,
+            Access::ReadWrite => effect_of(program, &commands),
         };
         let publishes = program.computes_names() || commands.into_keys().any(callable::publishes);
-        Ok(Self::Program { program: program.encode(), effects, since, publishes })
+        Ok(Self::Program { program: program.encode(), effect, publishes })
     }
 
     fn bytes(&self) -> usize {
@@ -55,17 +52,10 @@ impl Runnable {
     }
 }
 
-/// The effects that a program's calls may have, each with the first edition in which they can.
-fn effects_of(program: &Program, named: &Commands) -> Arc<[(Edition, Effect)]> {
-    let mut effects = Vec::from_iter(named.values().map(|it| (it.since, it.effect)));
-    if program.computes_names() {
-        // Before the sixth edition, a computed name can only publish.
-        effects.push((Edition::Fourth, Effect::Changes));
-        if named.values().all(|it| it.effect < Effect::Grows) {
-            effects.push((Edition::Sixth, Effect::Any));
-        }
-    }
-    effects.into()
+/// The strongest effect that a program's calls may have.
+fn effect_of(program: &Program, named: &Commands) -> Effect {
+    let of_named = named.values().map(|it| it.effect).max().unwrap_or(Effect::Reads);
+    if program.computes_names() && of_named < Effect::Grows { Effect::Any } else { of_named }
 }
 
 /// The command with which a client sent a script. A client that has sent SCRIPT LOAD may rely on the
@@ -185,8 +175,7 @@ mod tests {
         for number in 0..10 {
             let script = Runnable::Program {
                 program: program.clone(),
-                effects: Arc::default(),
-                since: Edition::First,
+                effect: Effect::Reads,
                 publishes: false,
             };
             cache.insert(number.to_string(), script, SentBy::Load);

@@ -14,7 +14,7 @@ const OF_SCRIPT: Keys = Keys::Counted { at: 2, step: 1 };
 #[rustfmt::skip]
 pub(super) static ROWS: &[Row] = &[
     row("ASKING", 1, NoKeys, FAST, Local(cluster::asking),
-        &doc(DocGroup::Cluster, "3.0.0", "O(1)", "Does nothing: slots never move between shards.")),
+        &doc(DocGroup::Cluster, "3.0.0", "O(1)", "Does nothing: Weir never redirects with ASK, not even while a shard is split.")),
     row("AUTH", -2, NoKeys, NO_AUTH, Local(connection::auth),
         &doc(DocGroup::Connection, "1.0.0", "O(1)", "Authenticates the connection, as a user or as `default`.")
             .with_syntax("[<user>] <password>")),
@@ -38,7 +38,7 @@ pub(super) static ROWS: &[Row] = &[
     row("EVAL", -3, OF_SCRIPT, NONE, Script(script::eval),
         &doc(DocGroup::Scripting, "2.6.0", "Depends on the script", "Runs a Lua script as one atomic command.")
             .with_syntax("<script> <count> [<key> ...] [<argument> ...]")
-            .with_differences("runs [a subset of Lua](scripts.md), on declared keys of one shard.")),
+            .with_differences("runs [a subset of Lua](scripts.md), on the keys of one shard.")),
     row("EVALSHA", -3, OF_SCRIPT, NONE, Script(script::eval_sha),
         &doc(DocGroup::Scripting, "2.6.0", "Depends on the script", "Runs a script that this node knows, by its SHA-1 hash.")
             .with_syntax("<sha1> <count> [<key> ...] [<argument> ...]")

@@ -4,8 +4,8 @@
 use acl::{Command, Denial, Object, Permission, Request, Selector, User};
 use bytes::Bytes;
 use dialect::protocol::callable::{self, CALLABLE};
-use script::{COMPUTED_COMMANDS, Program};
-use streams::scripting::{Edition, Grant, KeyScope, Script};
+use script::Program;
+use streams::scripting::{Grant, KeyScope, Script};
 
 /// The commands of a script.
 struct Calls {
@@ -18,23 +18,15 @@ struct Calls {
 impl Calls {
     fn of(script: &Script) -> Self {
         let program = Program::decode(&script.program).expect("this node has encoded it");
-        let mut named =
-            callable::named_by(&program).expect("this node has checked its calls").commands;
-        let calls_any = program.computes_names() && script.edition >= Edition::Sixth;
-        if program.computes_names() && !calls_any {
-            named.extend(COMPUTED_COMMANDS.map(|path| (path, CALLABLE[path])));
-        }
-        let in_edition = |all: &callable::Commands| {
-            let paths = all.iter().filter(|(_, it)| it.since <= script.edition);
-            paths
-                .map(|(path, _)| {
-                    Command::named(path).expect("rules can name every callable command")
-                })
-                .collect()
+        let named = callable::named_by(&program).expect("this node has checked its calls");
+        let commands = |all: &callable::Commands| {
+            let command =
+                |path| Command::named(path).expect("rules can name every callable command");
+            all.keys().copied().map(command).collect()
         };
         Self {
-            named: in_edition(&named),
-            possible: in_edition(if calls_any { &CALLABLE } else { &named }),
+            named: commands(&named),
+            possible: commands(if program.computes_names() { &CALLABLE } else { &named }),
         }
     }
 }
@@ -51,22 +43,19 @@ pub(crate) fn check(user: &User, script: &Script) -> Result<(), Denial> {
 
 /// Writes into a script what its user may do. `widest` is the scope that the cluster's shards allow.
 pub(crate) fn grant(user: &User, script: &mut Script, widest: KeyScope) {
-    let mut allows_any_key = true;
     if user.may_do_everything() {
         script.channels.iter_mut().for_each(|patterns| *patterns = vec!["*".into()]);
     } else {
         let commands = Calls::of(script).possible;
         script.channels.iter_mut().for_each(|patterns| *patterns = channels_of(user, &commands));
-        allows_any_key =
+        let allows_any_key =
             check_on(user, &commands, |permission| vec![Object::AllKeys(permission)]).is_ok();
-        if !allows_any_key && script.edition >= Edition::Sixth {
+        if !allows_any_key {
             script.grants =
                 Some(user.selectors().flat_map(|it| grants_of(it, &commands)).collect());
         }
     }
-    if script.grants.is_some() || allows_any_key && script.edition >= Edition::Fifth {
-        script.scope = widest;
-    }
+    script.scope = widest;
 }
 
 fn check_on<'a>(

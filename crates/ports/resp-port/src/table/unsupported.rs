@@ -45,7 +45,9 @@ impl Reason {
             Self::Replication => "nodes replicate automatically",
             Self::Modules => "Weir has no modules",
             Self::NoAclFile => "Weir keeps its users in the cluster, not in a file",
-            Self::FixedSlots => "the cluster forms itself, and slots never move",
+            Self::FixedSlots => {
+                "the cluster forms itself, and only `weir shards split` moves slots"
+            }
             Self::ShardReplicas => "shards have replicas, nodes do not; see CLUSTER SHARDS",
             Self::OnlyDiscovery => "nodes fail over by themselves, and only answer discovery",
             Self::NoStatistics => "Weir has no such statistics; see INFO and the metrics",

@@ -191,7 +191,6 @@ async fn debezium_gets_no_error_that_it_would_take_for_a_success_but_loses_its_c
 /// A server whose format allows joined appends, and a key of another shard than that of the key `a`.
 fn server_that_joins() -> (TestServer, &'static str) {
     let server = TestServer::open();
-    server.shards.update_status(|status| status.format = base::Format::NEWEST);
     let shard_of = |key: &str| server.shards.shard_of(key.as_bytes());
     let other = ["b", "c", "d"].into_iter().find(|key| shard_of(key) != shard_of("a")).unwrap();
     (server, other)
@@ -348,7 +347,6 @@ async fn an_append_waits_for_earlier_writes_to_other_shards_except_appends_and_a
 #[tokio::test]
 async fn a_group_read_of_several_shards_keeps_to_its_limits_as_that_of_one_shard_does() {
     let server = TestServer::open();
-    server.shards.update_status(|status| status.format = base::Format::NEWEST);
     let mut client = server.client().await;
     // The names are equally long, and the last stream is in the shard of the first.
     let apart = ["{jobs}a".into(), key_apart_from_jobs(&server), "{jobs}c".into()];

@@ -2,8 +2,6 @@
 
 use crate::client::{Client, request};
 use crate::test_server::TestServer;
-use base::{Feature, Format};
-use streams::{Budgets, Rules};
 
 async fn subscribed(server: &TestServer, protocol: u8, words: &str) -> Client {
     let mut client = server.client().await;
@@ -293,14 +291,7 @@ async fn commands_on_collections_notify_only_if_they_change_something() {
 
 #[tokio::test]
 async fn a_transaction_publishes_only_once_it_is_committed_and_in_the_order_of_its_requests() {
-    assert_transaction_publishes_in_order(Feature::RulesV14.since()).await;
-    assert_transaction_publishes_in_order(Format::NEWEST).await;
-}
-
-async fn assert_transaction_publishes_in_order(format: Format) {
     let server = TestServer::open();
-    server.shards.use_rules(Rules::of(format), Budgets::default());
-    server.shards.update_status(|status| status.format = format);
     let mut subscriber = server.client().await;
     subscriber.call("SUBSCRIBE news").await;
     let mut other = server.client().await;

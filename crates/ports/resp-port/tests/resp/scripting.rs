@@ -141,23 +141,3 @@ async fn scripts_publish_in_the_order_of_their_connection_and_only_if_they_run()
     assert_eq!(client.reply_text().await, ":0");
     assert_received(&mut subscriber, &["first", "before", "queued", "last"]).await;
 }
-
-#[tokio::test]
-async fn before_format_15_a_script_publishes_with_its_reply_although_its_client_has_left() {
-    let server = TestServer::open();
-    server.shards.use_rules(Rules::V14, Budgets::default());
-    let mut subscriber = server.client().await;
-    subscriber.call("SUBSCRIBE news").await;
-    let mut client = server.client().await;
-    let hash = load(&mut client, PUBLISHING).await;
-    let id = client.call("CLIENT ID").await.replace(':', "");
-    server.shards.hold();
-    client.send(request(&format!("EVALSHA {hash} 1 k committed"))).await;
-    server.wait_for_held(1).await;
-    let mut other = server.client().await;
-    assert_eq!(other.call(&format!("CLIENT KILL ID {id}")).await, ":1");
-    server.wait_until(|stats| stats.clients == 2).await;
-    other.call("PUBLISH news earlier").await;
-    server.shards.release();
-    assert_received(&mut subscriber, &["earlier", "committed"]).await;
-}

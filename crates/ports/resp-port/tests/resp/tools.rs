@@ -81,7 +81,6 @@ async fn a_slow_request_is_in_the_slow_log_and_in_latency() {
 #[tokio::test]
 async fn joined_appends_have_one_entry_in_the_slow_log() {
     let server = TestServer::open();
-    server.shards.update_status(|status| status.format = base::Format::NEWEST);
     let mut client = server.client().await;
     server.shards.hold();
     client.send(["XADD s * a 1", "XADD s * a 2", "XADD s * a 3"].map(request).concat()).await;

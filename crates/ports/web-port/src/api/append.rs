@@ -22,9 +22,6 @@ pub(super) const PARAMS: &[&str] = &["first_wins", "delay_ms", "time_ms"];
 /// The length is limited because a stream keeps request ids in memory.
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
-/// The result of appending one entry.
-type Answer = Result<EntryId, CallFailure>;
-
 pub(super) async fn run(
     request: Submission<'_>,
     params: &Params,
@@ -50,17 +47,13 @@ pub(super) async fn run(
     let count = entries.all.len();
     let holder = caller.token.as_ref().map(|token| token.holder());
     let user = holder.as_ref().map_or(caller.name(), String::as_bytes);
-    let with_count = idempotency_key.map(|it| match producer_with_count(format, user, it, count) {
+    let with_count = idempotency_key.map(|it| match producer_with_count(user, it, count) {
         name if caller.token.is_some() => RequestName { former_name: None, first_wins, ..name },
         name => RequestName { first_wins, ..name },
     });
     let key = request.names.key;
     if let Some(when) = when {
-        let naming = match with_count {
-            Some(request) if format.has(Feature::ScheduleGuards) => Naming::Request(request.name),
-            Some(request) => Naming::Given(request.name),
-            None => Naming::Made,
-        };
+        let naming = with_count.map_or(Naming::Made, |request| Naming::Request(request.name));
         let schedule =
             Schedule { key, when, naming, no_overlap: false, fields: entries.into_scheduled()? };
         let name = schedule_once(&backend, schedule, first_wins).await?;
@@ -71,12 +64,23 @@ pub(super) async fn run(
     let producer = with_count
         .zip(idempotency_key)
         .map(|(with_count, it)| producer(format, user, it, with_count));
-    let answers = append::run(&backend, &key, all, producer, last_id).await;
-    if is_list {
-        return Ok(respond_to_list(&answers));
-    }
-    let id = answers[0].clone()?;
-    Ok(response::json(StatusCode::OK, json!({ "id": id.to_string() }).to_string()))
+    let ids = match append::run(&backend, &key, all, producer, last_id).await {
+        Err(failure) if is_list && failure.outcome() != Outcome::None => {
+            return Ok(unknown_list(failure, count));
+        }
+        appended => appended?,
+    };
+    let ids = Vec::from_iter(ids.iter().map(EntryId::to_string));
+    let reply = if is_list { json!({ "ids": ids }) } else { json!({ "id": ids[0] }) };
+    Ok(response::json(StatusCode::OK, reply.to_string()))
+}
+
+/// The response to a list that may have been appended. It doesn't have the failure's own status: 429 and 503 invite a retry,
+/// which would double the entries.
+fn unknown_list(failure: CallFailure, count: usize) -> Response {
+    let error = response::error(&failure.after_changes());
+    let reply = json!({ "error": error, "ids": vec![(); count] });
+    response::json(StatusCode::GATEWAY_TIMEOUT, reply.to_string())
 }
 
 /// Schedules an entry, whose name stands for its `Idempotency-Key`, if it has one.
@@ -179,77 +183,37 @@ fn producer(
 /// The name of a scheduled entry, and before format 18 of any request. It includes the number of entries, because a
 /// stream didn't remember that number: the rest of a list, sent again, must not be taken for its beginning.
 ///
-/// Keys count for each user. Before format 12 all users shared them, and what a stream remembers from
+/// Keys count for each user. In the data of early releases all users shared them, and what a stream remembers from
 /// that time still counts for everybody.
-fn producer_with_count(
-    format: Format,
-    user: &[u8],
-    idempotency_key: &[u8],
-    count: usize,
-) -> RequestName {
+fn producer_with_count(user: &[u8], idempotency_key: &[u8], count: usize) -> RequestName {
     let shared = [format!("http:{count}:").as_bytes(), idempotency_key].concat().into();
-    if !format.has(Feature::FormerProducers) {
-        return RequestName { name: shared, former_name: None, first_wins: false };
-    }
     let prefix = format!("http-user:{count}:{}:", user.len());
     let name = [prefix.as_bytes(), user, idempotency_key].concat().into();
     RequestName { name, former_name: Some(shared), first_wins: false }
 }
 
-fn respond_to_list(answers: &[Answer]) -> Response {
-    let id_of = |answer: &Answer| answer.as_ref().ok().map(EntryId::to_string);
-    let ids: Vec<Option<String>> = answers.iter().map(id_of).collect();
-    let Some(failure) = answers.iter().find_map(|answer| answer.as_ref().err()) else {
-        return response::json(StatusCode::OK, json!({ "ids": ids }).to_string());
-    };
-    let is_refused = |answer: &Answer| matches!(answer, Err(it) if it.outcome() == Outcome::None);
-    if answers.iter().all(is_refused) {
-        return response::failure(failure);
-    }
-    // Not the failure's own status: 429 and 503 invite a retry, which would double entries.
-    let error = response::error(&failure.clone().after_changes());
-    response::json(StatusCode::GATEWAY_TIMEOUT, json!({ "error": error, "ids": ids }).to_string())
-}
-
 #[cfg(test)]
 mod tests {
-    use http_body_util::BodyExt;
-    use serde_json::Value;
-
     use super::*;
-
-    /// The status code, the outcome and the ids.
-    async fn response_to(answers: &[Answer]) -> Value {
-        let (head, body) = respond_to_list(answers).into_parts();
-        let body = body.collect().await.unwrap().to_bytes();
-        let reply: Value = serde_json::from_slice(&body).unwrap();
-        json!([head.status.as_u16(), reply["error"]["outcome"], reply["ids"]])
-    }
 
     #[test]
     fn users_share_no_key_but_each_finds_those_from_before_the_upgrade() {
         let newest = |user: &str, key: &str| {
-            let with_count = producer_with_count(Format::NEWEST, user.as_ref(), key.as_ref(), 1);
+            let with_count = producer_with_count(user.as_ref(), key.as_ref(), 1);
             producer(Format::NEWEST, user.as_ref(), key.as_ref(), with_count)
         };
         assert_ne!(newest("ann", "7").name, newest("bob", "7").name);
         assert_ne!(newest("ann", "a7").name, newest("anna", "7").name);
         assert_eq!(newest("ann", "7").former_name.unwrap(), "http-user:1:3:ann7");
-        let earliest = producer_with_count(Format::FIRST, b"bob", b"7", 1);
-        assert_eq!((earliest.name, earliest.former_name), ("http:1:7".into(), None));
+        assert_eq!(producer_with_count(b"bob", b"7", 1).former_name.unwrap(), "http:1:7");
     }
 
     #[tokio::test]
-    async fn a_list_invites_a_retry_only_if_none_of_it_was_appended() {
-        let appended = || Ok(EntryId::new(1, 0));
-        let refused = || Err(CallFailure::stopping());
-        let unknown = || Err(CallFailure::unknown("UNKNOWN", ""));
-        for (answers, expected) in [
-            ([refused(), refused()], json!([503, "NONE", null])),
-            ([appended(), refused()], json!([504, "UNKNOWN", ["1-0", null]])),
-            ([refused(), unknown()], json!([504, "UNKNOWN", [null, null]])),
-        ] {
-            assert_eq!(response_to(&answers).await, expected);
-        }
+    async fn a_list_that_may_have_been_appended_invites_no_retry() {
+        let (head, body) = unknown_list(CallFailure::unknown("UNKNOWN", ""), 2).into_parts();
+        let body = http_body_util::BodyExt::collect(body).await.unwrap().to_bytes();
+        let reply: serde_json::Value = serde_json::from_slice(&body).unwrap();
+        let said = json!([head.status.as_u16(), reply["error"]["outcome"], reply["ids"]]);
+        assert_eq!(said, json!([504, "UNKNOWN", [null, null]]));
     }
 }

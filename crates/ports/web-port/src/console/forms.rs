@@ -1,6 +1,5 @@
 //! The forms that have inputs. A page shows them with the present settings, and a refused change shows its form again.
 
-use base::Feature;
 use port_common::failure::CallFailure;
 use port_common::rights::Operation;
 use streams::defaults::PrefixDefaults;
@@ -50,16 +49,11 @@ pub(super) fn new_stream() -> Form {
 pub(super) fn append(visit: &Visit<'_>, key: &[u8]) -> Form {
     let mut inputs =
         vec![Input::new("Fields as JSON", "fields").example(r#"{"item": 7}"#).of_kind(Kind::Lines)];
-    if visit.has(Feature::Schedules) && visit.client.may_use(Operation::Schedule, key) {
+    if visit.client.may_use(Operation::Schedule, key) {
         inputs.push(Input::new("When", "due").example("now, in 15m, or a UTC time"));
     }
     let hint = "A list of objects is appended atomically: all or none.";
-    Form {
-        title: "Append",
-        button: "Append",
-        inputs,
-        hint: visit.has(Feature::AtomicAppends).then(|| hint.to_owned()),
-    }
+    Form { title: "Append", button: "Append", inputs, hint: Some(hint.to_owned()) }
 }
 
 pub(super) fn new_group() -> Form {

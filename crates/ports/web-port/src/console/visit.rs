@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use maud::Markup;
 use port_common::failure::{CallFailure, Code};
@@ -31,11 +31,6 @@ impl Visit<'_> {
     pub(super) fn name(&self, param: &'static str) -> Result<Bytes, CallFailure> {
         let missing = || CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"));
         self.params.first(param).map(names::bytes).ok_or_else(missing)
-    }
-
-    /// Whether the cluster's format version supports a feature. Pages offer only supported features.
-    pub(super) fn has(&self, feature: Feature) -> bool {
-        self.site.format().has(feature)
     }
 
     /// Parses the request parameter `param` as a position in a stream, given as an entry id or a time.

@@ -52,7 +52,7 @@ impl Archive {
     }
 
     fn should_move(&self, writing: &mut Writing, shard: ShardId) -> bool {
-        let Some(budget) = self.budget_bytes() else { return false };
+        let Some(budget) = self.options.budget_bytes else { return false };
         let unswept: u64 = writing.work.values().map(|work| work.unswept_bytes).sum();
         let stored = self.store.stored_bytes().saturating_sub(unswept);
         self.counters.stored_bytes.store(stored, Ordering::Relaxed);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use base::{Clock, Disk, Entropy, Feature, Format, OsEntropy, ShardId, SystemClock};
+use base::{Clock, Disk, Entropy, OsEntropy, ShardId, SystemClock};
 use parking_lot::Mutex;
 use store::{Error, Store};
 
@@ -34,10 +34,6 @@ pub struct Setup {
     pub clock: Arc<dyn Clock>,
     pub entropy: Arc<dyn Entropy>,
     pub is_in_series: IsInSeries,
-    /// Returns the cluster's format, as far as it is known. No part is archived until the format has
-    /// [`Feature::Archive`]. Parts that are already archived are read and removed whatever the format
-    /// is.
-    pub format: Arc<dyn Fn() -> Format + Send + Sync>,
     pub options: Options,
 }
 
@@ -57,10 +53,6 @@ impl Archive {
                 }
                 Err(error) => return Err(error),
             }
-        }
-        if !listed.is_empty() {
-            // A store that replaces a damaged one begins at the first version.
-            archive.store.raise_format(Feature::Archive.since())?;
         }
         writing.strays = &present - &listed;
         writing.missing = &listed - &present;
@@ -86,7 +78,6 @@ impl Archive {
             clock: Arc::new(SystemClock),
             entropy: Arc::new(OsEntropy),
             is_in_series,
-            format: Arc::new(|| Format::FIRST),
             options: Options { budget_bytes: None, ..Options::default() },
         })?;
         archive.writing.lock().may_delete = false;
@@ -112,7 +103,6 @@ impl Archive {
             shared: Arc::new(shared),
             clock: setup.clock,
             entropy: setup.entropy,
-            format: setup.format,
             options: setup.options,
             recent_extents: Recent::new(RECENT_EXTENTS_MAX),
             unreadable: Mutex::default(),

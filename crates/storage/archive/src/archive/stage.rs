@@ -161,7 +161,7 @@ impl Archive {
     /// Whether the stored and the archived parts together exceed the store's budget. If only the store
     /// counted, new writes would pass through the store again after retention has trimmed the parts there.
     pub(super) fn is_beyond_budget(&self) -> bool {
-        self.budget_bytes().is_some_and(|budget| {
+        self.options.budget_bytes.is_some_and(|budget| {
             self.store.stored_bytes() + self.shared.inventory.totals().live_bytes > budget
         })
     }
@@ -169,7 +169,7 @@ impl Archive {
     /// Adds the size of the archivable parts to `inflow`. Returns whether such parts arrive too fast to be kept
     /// in the wrapped store.
     fn note_inflow(&self, inflow: &mut Inflow, parts: &[Part]) -> bool {
-        let Some(budget_bytes) = self.budget_bytes() else { return false };
+        let Some(budget_bytes) = self.options.budget_bytes else { return false };
         let Some(within) = self.options.filled_within else { return false };
         let of_series = parts.iter().filter(|part| self.place_in_series(part).is_some());
         let bytes = of_series.map(|part| part.value.len() as u64).sum();

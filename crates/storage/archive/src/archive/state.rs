@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use base::{Clock, Entropy, Feature, Format, ShardId};
+use base::{Clock, Entropy, ShardId};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use store::{CheckpointNumber, Error, Store};
@@ -37,7 +37,6 @@ pub struct Archive {
     pub(super) shared: Arc<Shared>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) entropy: Arc<dyn Entropy>,
-    pub(super) format: Arc<dyn Fn() -> Format + Send + Sync>,
     pub(super) options: Options,
     /// The extents that were read last, by shard, epoch, series and the high bits of a number.
     pub(super) recent_extents: Recent<(ShardId, u64, Series, u64), Arc<Extent>>,
@@ -149,12 +148,6 @@ pub(super) struct Compaction {
 }
 
 impl Archive {
-    /// The size above which parts are moved from the wrapped store into archive files; `None` if there
-    /// is no such limit, or the cluster's format doesn't support the archive.
-    pub(super) fn budget_bytes(&self) -> Option<u64> {
-        self.options.budget_bytes.filter(|_| (self.format)().has(Feature::Archive))
-    }
-
     pub(super) fn is_disk_short(&self) -> bool {
         self.is_disk_short.load(Ordering::Relaxed)
     }

@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use base::ShardId;
 use base::planted::{Bug, is_planted};
-use base::{Feature, ShardId};
 use bytes::Bytes;
 use store::{CheckpointNumber, Error, PUT_PARTS_MAX, Part, Switch};
 
@@ -249,9 +249,6 @@ impl Archive {
         number: CheckpointNumber,
         records: &[Part],
     ) -> Result<(), Error> {
-        if !records.is_empty() {
-            self.store.raise_format(Feature::Archive.since())?;
-        }
         records.chunks(PUT_PARTS_MAX).try_for_each(|chunk| self.store.put(shard, number, chunk))
     }
 

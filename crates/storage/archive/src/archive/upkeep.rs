@@ -88,7 +88,7 @@ impl Archive {
         let counters = &self.counters;
         let totals = self.shared.inventory.totals();
         let is_moving = counters.is_moving.load(Ordering::Relaxed);
-        let budget = self.budget_bytes().filter(|_| is_moving).unwrap_or(u64::MAX);
+        let budget = self.options.budget_bytes.filter(|_| is_moving).unwrap_or(u64::MAX);
         Status {
             files_count: totals.files_count,
             bytes_on_disk: totals.bytes_on_disk,

@@ -14,7 +14,7 @@ use super::state::Archive;
 use crate::files::about;
 use crate::layout::FileId;
 use crate::layout::records::Extent;
-use crate::layout::stripe::{self, Place};
+use crate::layout::stripe::{self, FileOffset};
 use crate::reader::{Cause, ReadError};
 use crate::series::Selection;
 
@@ -161,7 +161,7 @@ impl Archive {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return FileFault::Missing,
             Err(_) => return FileFault::Damaged(cause.to_string()),
         };
-        let start = Place { file, offset: 0 };
+        let start = FileOffset { file, offset: 0 };
         let head = self.shared.files.read(start, bytes.min(HEAD_BYTES)).unwrap_or_default();
         // One flipped bit spoils a frame or a table, never both.
         if stripe::begins_with_misplaced_frame(start, &head)

@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 use base::Fields;
 use bytes::{BufMut, Bytes};
 
-use super::stripe::Place;
+use super::stripe::FileOffset;
 use super::{FileId, Malformed, VERSION, check_end, put_numbers, read_numbers, versioned};
 use crate::numbers::Numbers;
 use crate::series::Series;
@@ -32,7 +32,7 @@ pub(crate) const SCRUB: &[u8] = b"\xff\xffas";
 /// Where a stripe is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stripe {
-    pub(crate) start: Place,
+    pub(crate) start: FileOffset,
     pub(crate) frames_bytes: u32,
     pub(crate) table_bytes: u32,
     /// The average size of its parts before compression; at least 1. Garbage is counted in these,
@@ -42,8 +42,8 @@ pub(crate) struct Stripe {
 
 impl Stripe {
     /// The place that is this many bytes into the stripe.
-    pub(crate) fn at(&self, offset: u64) -> Place {
-        Place { offset: self.start.offset.saturating_add(offset), ..self.start }
+    pub(crate) fn at(&self, offset: u64) -> FileOffset {
+        FileOffset { offset: self.start.offset.saturating_add(offset), ..self.start }
     }
 
     pub(crate) fn bytes_on_disk(&self) -> u64 {
@@ -99,7 +99,7 @@ impl Extent {
         let (series, last) = last_key.ok_or(Malformed::Length)?;
         let mut fields = versioned(value)?;
         let stripe = Stripe {
-            start: Place { file: FileId::read(&mut fields)?, offset: fields.u64()? },
+            start: FileOffset { file: FileId::read(&mut fields)?, offset: fields.u64()? },
             frames_bytes: fields.u32()?,
             table_bytes: fields.u32()?,
             part_bytes: fields.u32()?,

@@ -28,12 +28,12 @@ const CONTENT_BYTES_MAX: usize = PART_VALUE_BYTES_MAX + (1 << 20);
 
 /// Where a frame or a table begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Place {
+pub(crate) struct FileOffset {
     pub(crate) file: FileId,
     pub(crate) offset: u64,
 }
 
-impl Place {
+impl FileOffset {
     fn checksum(self, bytes: &[u8]) -> [u8; 4] {
         let mut place = Vec::new();
         self.file.put(&mut place);
@@ -73,7 +73,7 @@ pub(crate) fn value_at(content: &[u8], position: u64) -> Result<Bytes, Malformed
 /// Appends a frame to `out`, whose end is at `place`. Returns the size of the frame.
 pub(crate) fn put_frame(
     out: &mut Vec<u8>,
-    place: Place,
+    place: FileOffset,
     content: &[u8],
     compressor: &mut Compressor,
 ) -> usize {
@@ -88,7 +88,7 @@ pub(crate) fn put_frame(
 
 /// The content of a frame.
 pub(crate) fn decode_frame(
-    place: Place,
+    place: FileOffset,
     frame: &[u8],
     zstd: &mut Decompressor<'_>,
 ) -> Result<Vec<u8>, Malformed> {
@@ -102,7 +102,7 @@ pub(crate) fn decode_frame(
 }
 
 /// Whether the bytes begin with what looks like a frame, but was not written to this place.
-pub(crate) fn begins_with_misplaced_frame(place: Place, bytes: &[u8]) -> bool {
+pub(crate) fn begins_with_misplaced_frame(place: FileOffset, bytes: &[u8]) -> bool {
     let frame = || {
         let mut fields = versioned(bytes).ok()?;
         fields.u32().ok()?;
@@ -177,7 +177,7 @@ impl Table {
         numbers
     }
 
-    pub(crate) fn encode(&self, place: Place) -> Vec<u8> {
+    pub(crate) fn encode(&self, place: FileOffset) -> Vec<u8> {
         let mut table = vec![VERSION];
         table.put_slice(&self.series.0);
         put_numbers(&mut table, &self.numbers);
@@ -191,7 +191,7 @@ impl Table {
         place.seal(table)
     }
 
-    pub(crate) fn decode(place: Place, bytes: &[u8]) -> Result<Self, Malformed> {
+    pub(crate) fn decode(place: FileOffset, bytes: &[u8]) -> Result<Self, Malformed> {
         let mut fields = versioned(place.verify(bytes)?)?;
         let mut table = Self::new(Series(fields.array()?));
         table.numbers = read_numbers(&mut fields)?;

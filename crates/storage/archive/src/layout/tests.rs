@@ -5,14 +5,14 @@ use bytes::Bytes;
 use zstd::bulk::Decompressor;
 
 use super::records::{EXTENTS, Extent, FileFacts, Listing, ScrubPosition, Stripe};
-use super::stripe::{self, Place, Table};
+use super::stripe::{self, FileOffset, Table};
 use super::{FileId, Malformed};
 use crate::compressor::Compressor;
 use crate::numbers::Numbers;
 use crate::series::Series;
 
 const FILE: FileId = FileId { shard: ShardId(2), random: 0xab };
-const PLACE: Place = Place { file: FILE, offset: 7 };
+const PLACE: FileOffset = FileOffset { file: FILE, offset: 7 };
 const SERIES: Series = Series(*b"s12345678b");
 
 fn numbers() -> Numbers {
@@ -89,8 +89,8 @@ fn stripes_have_the_documented_bytes() {
 #[test]
 fn bytes_of_another_file_or_offset_fail_their_checksum() {
     let bytes = table().encode(PLACE);
-    let other_file = Place { file: FileId { random: 0xac, ..FILE }, ..PLACE };
-    for place in [other_file, Place { offset: 8, ..PLACE }] {
+    let other_file = FileOffset { file: FileId { random: 0xac, ..FILE }, ..PLACE };
+    for place in [other_file, FileOffset { offset: 8, ..PLACE }] {
         assert_eq!(Table::decode(place, &bytes), Err(Malformed::Checksum));
     }
 }

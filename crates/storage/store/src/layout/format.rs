@@ -17,8 +17,9 @@
 //! | 9 | rules V15, fingerprints of request ids, limits of strings and collections, refusals for memory |
 //! | 10 | rules V16, refusals of request ids |
 //! | 11 | rules V17, outcomes of jobs, cancelled jobs, priorities |
+//! | 12 | rules V18, blank entries, archived results of jobs |
 //!
-//! Versions 3 and 4 are subsets of 5. They are read, and never written.
+//! Versions 3 and 4 are subsets of 5.
 
 use base::{Feature, Format};
 
@@ -33,29 +34,9 @@ pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
 const PAYLOAD: &[u8] = b"weir store";
 
-/// The version of a store in a cluster with this format.
+/// The version of a store that a node writes to in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::RulesV18) {
-        12
-    } else if format.has(Feature::RulesV17) {
-        11
-    } else if format.has(Feature::RulesV16) {
-        10
-    } else if format.has(Feature::RulesV15) {
-        9
-    } else if format.has(Feature::PolicyPatches) {
-        8
-    } else if format.has(Feature::RulesV13) {
-        7
-    } else if format.has(Feature::StandingReads) {
-        6
-    } else if format.has(Feature::Archive) {
-        5
-    } else if format.has(Feature::Bundles) {
-        2
-    } else {
-        FIRST
-    }
+    if format.has(Feature::RulesV18) { 12 } else { 11 }
 }
 
 /// The file's contents.

@@ -13,11 +13,11 @@ use crate::{Memory, PUT_PARTS_MAX};
 const SHARD: ShardId = ShardId(1);
 
 /// A directory whose store can be opened repeatedly.
-struct Place {
+struct StoreDir {
     dir: TempDir,
 }
 
-impl Place {
+impl StoreDir {
     fn new() -> Self {
         Self { dir: tempfile::tempdir().unwrap() }
     }
@@ -60,12 +60,12 @@ fn pinned(pin: &dyn Pin) -> (Root, Vec<(Bytes, Bytes)>) {
 
 #[test]
 fn the_format_stays_the_first_until_it_is_raised() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let version = || std::fs::read(place.path().join("format")).unwrap()[0];
     switch_to(&place.open(), 1);
     assert_eq!(version(), 1);
-    for (cluster, expected) in [(1u32, 1), (7, 2), (11, 5), (7, 5)] {
-        place.open().raise_format(Format::of(cluster)).unwrap();
+    for (cluster, expected) in [(Format::OLDEST, 11), (Format::NEWEST, 12), (Format::OLDEST, 12)] {
+        place.open().raise_format(cluster).unwrap();
         assert_eq!(version(), expected);
     }
     assert_eq!(place.open().root(SHARD).unwrap().unwrap().number, CheckpointNumber(1));
@@ -75,7 +75,7 @@ fn the_format_stays_the_first_until_it_is_raised() {
 fn keeps_the_rules_of_a_store() {
     let places = std::cell::RefCell::new(Vec::new());
     crate::conformance::all(|| {
-        let place = Place::new();
+        let place = StoreDir::new();
         let store = place.open();
         places.borrow_mut().push(place);
         Box::new(store)
@@ -84,7 +84,7 @@ fn keeps_the_rules_of_a_store() {
 
 /// A store on disk and one in memory that receive the same calls.
 struct Pair {
-    place: Place,
+    place: StoreDir,
     /// `None` only while it is reopened.
     sled: Option<Sled>,
     memory: Memory,
@@ -94,7 +94,7 @@ struct Pair {
 
 impl Pair {
     fn new(seed: u64) -> Self {
-        let place = Place::new();
+        let place = StoreDir::new();
         let sled = Some(place.open());
         let entropy = SeededEntropy::new(seed);
         Self { place, sled, memory: Memory::new(), entropy, pins: Vec::new() }
@@ -244,7 +244,7 @@ fn reopened_after_every_call() {
 
 #[test]
 fn records_left_by_a_crash_are_swept_and_never_appear() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     store.put(SHARD, CheckpointNumber(1), &[part("a", vec![1; 30_000])]).unwrap();
     switch_to(&store, 1);
@@ -269,7 +269,7 @@ fn records_left_by_a_crash_are_swept_and_never_appear() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn dropping_a_stream_writes_one_record_and_sweeps_in_small_steps() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let number = CheckpointNumber(1);
     for first in (0..6_400u32).step_by(64) {
@@ -298,7 +298,7 @@ fn dropping_a_stream_writes_one_record_and_sweeps_in_small_steps() {
 /// Drops share a batch. The sum would be wrong if two of them removed the same entry.
 #[test]
 fn many_drops_are_swept_together_although_some_contain_others() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let keys: Vec<Bytes> = (100..160).map(|at| format!("s{at}").into()).collect();
     let parts: Vec<Part> = keys.iter().map(|key| part(key.clone(), "x")).collect();
@@ -319,7 +319,7 @@ fn many_drops_are_swept_together_although_some_contain_others() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_order_of_removals_makes_sled_create_a_blob_file() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let entropy = SeededEntropy::new(5);
     let mut live: Vec<Bytes> = Vec::new();
@@ -344,7 +344,7 @@ fn no_order_of_removals_makes_sled_create_a_blob_file() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_file_size_stays_bounded_under_churn() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let live_bytes = 64 * 30_000;
     let mut greatest = 0;
@@ -364,7 +364,7 @@ fn the_file_size_stays_bounded_under_churn() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn readers_and_pins_see_complete_checkpoints_during_writes_and_sweeps() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let value = |number: u64| vec![number as u8; 8_000];
     let write = |number: u64| {
@@ -399,7 +399,7 @@ fn readers_and_pins_see_complete_checkpoints_during_writes_and_sweeps() {
 
 #[test]
 fn opening_a_store_twice_is_refused_and_not_called_damage() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let _store = place.open();
     let error = Sled::open(&place.path(), Options::default()).unwrap_err();
     assert!(matches!(error, Error::Io(_)), "{error}");
@@ -407,7 +407,7 @@ fn opening_a_store_twice_is_refused_and_not_called_damage() {
 
 #[test]
 fn a_half_created_store_is_recreated_and_half_snapshots_are_removed() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let making = place.dir.path().join("store.making");
     std::fs::create_dir(&making).unwrap();
     std::fs::write(making.join("conf"), "half").unwrap();
@@ -425,7 +425,7 @@ fn a_half_created_store_is_recreated_and_half_snapshots_are_removed() {
 
 #[test]
 fn an_emptied_store_is_damage_and_not_taken_for_a_new_one() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     store.put(SHARD, CheckpointNumber(1), &[part("a", "1")]).unwrap();
     switch_to(&store, 1);
@@ -442,7 +442,7 @@ fn an_emptied_store_is_damage_and_not_taken_for_a_new_one() {
 #[test]
 fn a_forgotten_shard_is_swept_although_nothing_replaces_it() {
     for reopens in [false, true] {
-        let place = Place::new();
+        let place = StoreDir::new();
         let number = CheckpointNumber(1);
         let mut store = place.open();
         store.put(SHARD, number, &[part("a", vec![1; 9_000])]).unwrap();
@@ -460,7 +460,7 @@ fn a_forgotten_shard_is_swept_although_nothing_replaces_it() {
 
 #[test]
 fn a_damaged_shard_fails_every_call_until_it_is_forgotten_and_replaced() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let other = ShardId(2);
     for shard in [SHARD, other] {
@@ -494,7 +494,7 @@ fn a_damaged_shard_fails_every_call_until_it_is_forgotten_and_replaced() {
 /// Sled's file doesn't shrink, so its length alone would keep a disk full for ever.
 #[test]
 fn trimmed_data_leaves_reusable_room_in_the_file() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let value = vec![7; 1 << 20];
     let parts = |number: u64| (0..12).map(move |key| part(format!("{number}-{key}"), vec![]));
@@ -543,7 +543,7 @@ fn sleds_threads_are_never_all_busy_with_writes() {
     use crate::durable::tests::{MOST_IN_PROGRESS, SLOWED_FILE};
     const SLEDS_THREADS: usize = 7;
 
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     let file = place.path().canonicalize().unwrap().join("db");
     *SLOWED_FILE.lock() = Some(file);
@@ -570,7 +570,7 @@ fn sleds_threads_are_never_all_busy_with_writes() {
 #[test]
 fn long_values_are_written_about_once() {
     const MEBIBYTES: u64 = 16;
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     for key in 0..MEBIBYTES {
         let part = part(format!("long-{key}"), vec![key as u8; 1 << 20]);
@@ -584,7 +584,7 @@ fn long_values_are_written_about_once() {
 #[test]
 fn setting_a_store_aside_again_after_a_power_cut_is_no_error() {
     use crate::{OnDisk, Stores};
-    let place = Place::new();
+    let place = StoreDir::new();
     drop(place.open());
     let stores = OnDisk::default();
     assert!(stores.set_aside(&place.path()).unwrap().is_some());

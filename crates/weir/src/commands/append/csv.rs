@@ -13,7 +13,7 @@ use csv::ByteRecord;
 use super::decode::BYTE_ORDER_MARK;
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError};
-use super::record::{Place, Record, Records};
+use super::record::{InputPosition, Record, Records};
 use crate::cli::Quoting;
 
 /// The separators that are detected in the first line. A tab wins over the others, because column
@@ -187,7 +187,7 @@ impl<R: BufRead> Records for Table<R> {
             if std::mem::take(&mut self.may_be_title) {
                 self.check_header(form)?;
             }
-            return Ok(Some(Record { place: Place::Line(line), id: None, fields }));
+            return Ok(Some(Record { place: InputPosition::Line(line), id: None, fields }));
         }
     }
 }
@@ -593,7 +593,7 @@ mod tests {
         assert_eq!((text_of(&records).as_str(), error), ("a= 1\r\n\r\n2 b=x\na=3 b=4", None));
         assert_eq!(
             records.iter().map(|record| record.place).collect::<Vec<_>>(),
-            [Place::Line(2), Place::Line(5)]
+            [InputPosition::Line(2), InputPosition::Line(5)]
         );
     }
 

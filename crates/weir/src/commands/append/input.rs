@@ -17,7 +17,7 @@ use super::decode::{BYTE_ORDER_MARK, Decoded};
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError};
 use super::json::Json;
-use super::record::{Place, Record, Records};
+use super::record::{InputPosition, Record, Records};
 use crate::cli;
 use crate::command_error::CommandError;
 use crate::out;
@@ -51,7 +51,7 @@ impl Ending {
 pub(super) fn entries(
     args: &cli::Append,
     entry: Append,
-) -> Result<(impl Stream<Item = (Place, Append)> + use<>, Ending), CommandError> {
+) -> Result<(impl Stream<Item = (InputPosition, Append)> + use<>, Ending), CommandError> {
     check_file(args).map_err(|error| {
         CommandError::request(error.to_string()).with_hint("nothing was changed")
     })?;
@@ -133,7 +133,7 @@ pub(super) async fn all(
 fn read(
     args: &cli::Append,
     entry: &Append,
-    entries: &mpsc::Sender<(Place, Append)>,
+    entries: &mpsc::Sender<(InputPosition, Append)>,
 ) -> Result<(), InputError> {
     let mut records = records(args, std::io::stdin().lock())?;
     let mut skipped_count = 0;
@@ -219,7 +219,7 @@ impl<R: BufRead> Records for Lines<R> {
             line.drain(..BYTE_ORDER_MARK.len());
         }
         let fields = vec![(self.field.clone(), line.into())];
-        Ok((read > 0).then_some(Record { place: Place::Line(number), id: None, fields }))
+        Ok((read > 0).then_some(Record { place: InputPosition::Line(number), id: None, fields }))
     }
 }
 

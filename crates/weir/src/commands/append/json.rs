@@ -11,7 +11,7 @@ use weir_client::EntryId;
 
 use super::error::ENTRY_BYTES_MAX;
 use super::error::{Flaw, InputError, InvalidObject, Misplaced};
-use super::record::{Place, Record, Records};
+use super::record::{InputPosition, Record, Records};
 use port_common::entry_json::{self, Form, Parsed, WithoutPosition};
 
 /// JSON input: one object per line, objects over several lines, or a list of objects.
@@ -158,10 +158,10 @@ impl<R: BufRead> Records for Json<R> {
         let place = match &mut self.listed {
             Some(count) => {
                 *count += 1;
-                Place::Listed(*count)
+                InputPosition::Listed(*count)
             }
             // An entry is returned only if the rest of its line is blank.
-            None if self.input.is_rest_blank()? => Place::Line(line),
+            None if self.input.is_rest_blank()? => InputPosition::Line(line),
             None => return Err(self.error(Misplaced::TextAfterEntry)),
         };
         let id: Option<EntryId> = id.filter(|_| self.keeps_ids);

@@ -9,14 +9,14 @@ use port_common::entry_json::Fields;
 
 /// The place of an entry in the input, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum InputPosition {
     /// The number of its first line.
     Line(u64),
     /// Its number within a JSON list, which may be a single line.
     Listed(u64),
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for InputPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(line) => write!(f, "line {line}"),
@@ -28,7 +28,7 @@ impl fmt::Display for Place {
 /// An entry of the input.
 #[derive(Debug)]
 pub(super) struct Record {
-    pub(super) place: Place,
+    pub(super) place: InputPosition,
     pub(super) id: Option<EntryId>,
     pub(super) fields: Fields,
 }

@@ -27,9 +27,6 @@ pub(super) fn results(client: &Client, args: &cli::Append, mut appends: Appends)
         let appends = futures::stream::iter([first]).chain(appends).boxed();
         Some(match client.producer().await {
             Ok(producer) => produced(producer, appends),
-            Err(Error::Refused(detail)) if detail.reason == "FORMAT_TOO_OLD" => {
-                client.append_many(appends).boxed()
-            }
             Err(error) => futures::stream::iter([Err(error)]).boxed(),
         })
     };

@@ -41,16 +41,10 @@ pub(super) fn run(args: &Seek) -> Result<(), CommandError> {
     } else {
         Position::After(plan.after)
     };
-    let (status, holds) = with_group(common, names, async |group| {
+    let status = with_group(common, names, async |group| {
         group.seek(position).await?;
-        Ok((group.status().await?, group.holds(1).await.unwrap_or_default()))
+        group.status().await
     })?;
-    if plan.skips_blocked() && holds.blocked_count >= plan.blocked_count {
-        out::note(format!(
-            "warning: {} entries are still blocked. Under ORDERBY, a seek skips them only after `weir upgrade finish`",
-            holds.blocked_count
-        ));
-    }
     if common.json {
         out::print(
             json!({ "before": plan.before.to_string(), "after": plan.after.to_string(), "lag": status.lag }),

@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use base::{Feature, Format};
 use node_config::Member;
 use tokio::time::{Instant, sleep};
 use weir_client::{Client, Detail, Error, Node, NodeCheck};
@@ -54,14 +53,8 @@ impl Newcomer {
             let message = format!("the new node's id must be {next}, not {id}: {why}");
             Err(Error::Refused(Detail { message, ..Detail::default() }))
         };
-        if next == 0 || id <= next {
+        if id <= next {
             return Ok(());
-        }
-        if !Format::of(status.format).has(Feature::SkippedIds) {
-            return refused(format!(
-                "write its files with `weir config add --id {next}`, or first run `weir upgrade \
-                 finish`"
-            ));
         }
         for skipped in self.earlier.iter().filter(|it| it.id >= next) {
             let Node { id, peer, .. } = skipped;
@@ -87,8 +80,7 @@ pub(super) async fn wait_until_reached(
     loop {
         let (why, is_silent) = match client.check_node(node.clone()).await {
             Ok(NodeCheck { obstacle: Some(why), is_silent }) => (why, is_silent),
-            // A member of an earlier version checks nothing. The new node then does, as it joins.
-            Ok(NodeCheck { obstacle: None, .. }) | Err(Error::Unexpected(_)) => return Ok(()),
+            Ok(NodeCheck { obstacle: None, .. }) => return Ok(()),
             Err(error) => return Err(error),
         };
         if is_silent {

@@ -111,8 +111,7 @@ fn meant_cluster<'a>(
     let own = clusters().find(|cluster| *cluster == criteria.cluster);
     let related = own.or_else(|| clusters().find(|cluster| criteria.past.is_from(cluster)));
     let is_living = criteria.resumes || !criteria.keys.is_empty();
-    let may_be_half = criteria.resumes && criteria.past == Past::Unknown;
-    if newest.len() > 1 && is_living && (related.is_none() || may_be_half) {
+    if newest.len() > 1 && is_living && related.is_none() {
         return Err(NoChoice::SeveralClusters(newest.values().map(|it| it.name.clone()).collect()));
     }
     Ok(related)
@@ -211,7 +210,10 @@ mod tests {
     #[test]
     fn no_backup_is_chosen_if_both_clusters_have_one_since_a_promotion() {
         let into = |cluster, words| {
-            chosen(words, Criteria { keys: &[], resumes: false, cluster, past: Past::Unknown })
+            chosen(
+                words,
+                Criteria { keys: &[], resumes: false, cluster, past: Past::NeverRestored },
+            )
         };
         for words in ["o1 s6 o7", "o6 s7", "s6 o2 s8"] {
             assert!(matches!(into(b"n", words), Err(NoChoice::Rivals { .. })), "{words}");
@@ -234,6 +236,5 @@ mod tests {
         assert_eq!(resumed("o2 n3", Past::Restored(record)), Err(NoChoice::UnfinishedIsGone));
         assert_eq!(resumed("o1 n3 x4", finished), Ok("n3".into()));
         assert_eq!(resumed("o1 o2 x4", finished), Ok("o2".into()));
-        assert!(matches!(resumed("o1 n3", Past::Unknown), Err(NoChoice::SeveralClusters(_))));
     }
 }

@@ -277,7 +277,7 @@ fn is_first(manifest: &Manifest, target: &Target<'_>, is_empty: bool) -> bool {
         Past::Restored(record) if target.past.is_from(&manifest.cluster) => {
             record.adds_users && !record.finished
         }
-        Past::Restored(_) | Past::NeverRestored | Past::Unknown => is_empty,
+        Past::Restored(_) | Past::NeverRestored => is_empty,
     }
 }
 

@@ -22,8 +22,6 @@ pub(super) struct Target<'a> {
 /// What a cluster knows of its last restore of a whole backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Past {
-    /// The cluster's format version is too old to record restores.
-    Unknown,
     NeverRestored,
     Restored(RestoreRecord),
 }
@@ -33,7 +31,7 @@ impl Past {
     pub(super) fn unfinished(self) -> Option<u64> {
         match self {
             Self::Restored(record) if !record.finished => Some(record.backup_id),
-            Self::Restored(_) | Self::Unknown | Self::NeverRestored => None,
+            Self::Restored(_) | Self::NeverRestored => None,
         }
     }
 
@@ -49,11 +47,8 @@ impl<'a> Target<'a> {
         let client = cluster::connect(args).await?;
         let read = async {
             client.restore(RestoreRequest::default()).await?;
-            let past = match client.record_restore(None).await {
-                Ok(record) => record.map_or(Past::NeverRestored, Past::Restored),
-                Err(Error::Refused(_) | Error::Unexpected(_)) => Past::Unknown,
-                Err(error) => return Err(error),
-            };
+            let past =
+                client.record_restore(None).await?.map_or(Past::NeverRestored, Past::Restored);
             Ok((client.status().await?, defaults_of(&client).await?, past))
         };
         let (status, defaults, past) = read.await.map_err(|error| cluster::failed(args, &error))?;
@@ -102,21 +97,18 @@ impl<'a> Target<'a> {
         self.client.restore(request).await.map(drop).map_err(|error| self.failed(&error))
     }
 
-    /// Stores the record of a restore in the cluster. Does nothing if `record` is `None`, or if the
-    /// cluster's format is too old for it.
+    /// Stores the record of a restore in the cluster. Does nothing if `record` is `None`.
     pub(super) async fn record(&self, record: Option<RestoreRecord>) -> Result<(), CommandError> {
-        if record.is_none() || self.past == Past::Unknown {
+        if record.is_none() {
             return Ok(());
         }
         self.client.record_restore(record).await.map(drop).map_err(|error| self.failed(&error))
     }
 }
 
-/// The cluster's defaults by key prefix. Empty if its format is too old for defaults, or if the user may not
-/// read them.
+/// The cluster's defaults by key prefix. Empty if the user may not read them.
 async fn defaults_of(client: &Client) -> Result<Vec<Defaults>, Error> {
     match client.defaults().await {
-        Err(Error::Refused(_)) => Ok(Vec::new()),
         Err(error @ Error::Denied(_)) => {
             out::note(format!("defaults may remove restored entries, and cannot be read: {error}"));
             Ok(Vec::new())

@@ -193,19 +193,13 @@ impl Splitter<'_> {
     }
 }
 
-/// Fails if the answering node does not report the slots of the shards.
+/// Fails if the answering node has yet to learn the slots of the shards.
 fn check_known(status: &NodeStatus) -> Result<(), CommandError> {
-    let node = status.node_id;
-    match (status.slots.is_empty(), status.ready) {
-        (false, _) => Ok(()),
-        (true, false) => {
-            Err(CommandError::machine(format!("node {node} is not ready; retry later")))
-        }
-        (true, true) => Err(CommandError::request(format!(
-            "node {node} runs an earlier version, which cannot split shards: upgrade all nodes, \
-             then run `weir upgrade finish`"
-        ))),
+    if status.slots.is_empty() {
+        let node = status.node_id;
+        return Err(CommandError::machine(format!("node {node} is not ready; retry later")));
     }
+    Ok(())
 }
 
 /// The shard to split, with the slots that it had before a split that is still under way. A
@@ -273,12 +267,5 @@ mod tests {
         status.split = None;
         assert_eq!(chosen(&status, Some(0)).unwrap(), slots(0, 0, 8191));
         assert!(chosen(&status, None).unwrap_err().to_string().contains("one of the 2 shards"));
-    }
-
-    #[test]
-    fn a_node_of_an_earlier_version_is_named() {
-        let status = NodeStatus { node_id: 2, ready: true, ..NodeStatus::default() };
-        let error = chosen(&status, None).unwrap_err().to_string();
-        assert!(error.starts_with("node 2 runs an earlier version"), "{error}");
     }
 }

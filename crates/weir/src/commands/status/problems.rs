@@ -47,7 +47,7 @@ fn placement_of(shard: &ShardView) -> ShardPlacement {
 fn report_of(survey: &Survey, node: u64) -> Report {
     let answers = survey.answers();
     let status = answers.get(&node);
-    // Nodes of earlier versions take a promoted node for one that is behind, or lost.
+    // Until a node has asked a promoted peer for its cluster, it takes that peer for one that is behind, or lost.
     let has_departed = |node| matches!(survey.silent.get(&node), Some(Silence::OtherCluster(_)));
     let problems = survey.diagnoses.get(&node).into_iter().flat_map(|it| it.problems.clone());
     let problems = problems.filter(|it| !it.node_id.is_some_and(has_departed)).map(|it| {

@@ -15,7 +15,7 @@ pub(crate) struct Survey {
     /// The status of the node that the command connected to.
     pub(crate) first: NodeStatus,
     pub(crate) others: Vec<NodeStatus>,
-    /// The problems that each node reports, by node id. Nodes of earlier versions report none.
+    /// The problems that each node reports, by node id.
     pub(super) diagnoses: BTreeMap<u64, Diagnosis>,
     pub(super) silent: BTreeMap<u64, Silence>,
     /// The other clusters at the command's addresses.
@@ -73,8 +73,7 @@ impl Survey {
     }
 }
 
-/// A node's membership state, such as `active`. `None` if it is not a member, or if the answering node's
-/// version does not report states.
+/// A node's membership state, such as `active`. `None` if it is not a member.
 pub(crate) fn state_of(status: &NodeStatus, id: u64) -> Option<&str> {
     status.node_states.iter().find(|it| it.node_id == id).map(|it| it.state.as_str())
 }

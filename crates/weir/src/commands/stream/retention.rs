@@ -83,11 +83,7 @@ async fn in_effect(
     if left.into_iter().flatten().any(|limit| limit > 0) {
         return Ok(changes);
     }
-    let defaults = match client.defaults().await {
-        // An earlier format has none.
-        Err(Error::Refused(_)) => Vec::new(),
-        read => read?,
-    };
+    let defaults = client.defaults().await?;
     Ok(in_force(&defaults, &stream.stream).map_or(changes, |found| found.retention))
 }
 

@@ -485,9 +485,9 @@ impl Link for SimLink {
             net.bulk_bytes.fetch_add(size as u64, Ordering::Relaxed);
         }
         let frame = Frame { envelope: handler.handler.envelope(to), messages: vec![message] };
-        let is_held = lane == Lane::Log && *net.starved.lock() == Some(to);
+        let is_starved = lane == Lane::Log && *net.starved.lock() == Some(to);
         let at = Instant::now()
-            + if is_held { Duration::from_secs(60) } else { net.delay(self.node, to) };
+            + if is_starved { Duration::from_secs(60) } else { net.delay(self.node, to) };
         pipe.sender.send((at, frame, size)).map_err(|_| SendError::Down)
     }
 

@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::ops::Range;
 use std::time::Duration;
 
-use base::{Feature, Format, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use shard_api::{Management, Shards, Wait};
 use shards::Reads;
 use streams::command::ReadLimits;
@@ -14,7 +14,7 @@ use streams::reply::Reply;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::load::key;
-use super::{append, format_before, options, ran_in_child, run_here, scenario_with};
+use super::{append, options, ran_in_child, run_here, scenario_with};
 use crate::cluster::Cluster;
 use crate::cluster::network::Refusal;
 use crate::options::Options;
@@ -25,7 +25,6 @@ const SHARD: ShardId = ShardId(0);
 /// openraft's timer adds at least 400.
 const AT_ONCE: Range<u128> = 0..130;
 const AFTER_THE_LEASE: Range<u128> = 790..900;
-const AFTER_A_TIMEOUT: Range<u128> = 1_190..5_000;
 
 fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -80,7 +79,7 @@ fn freeze(cluster: &mut Cluster, node: NodeId) {
 fn a_killed_leader_is_replaced_at_once_by_one_election() {
     for nodes in [3, 5] {
         scenario_with(among(nodes), async |cluster| {
-            cluster.use_format(Format::NEWEST).await;
+            cluster.wait_for_reports().await;
             for _ in 0..test_size::of(2, 10) {
                 let leader = cluster.leader(SHARD);
                 assert_eq!(cluster.fail_over(AT_ONCE, Cluster::kill).await, 1);
@@ -94,7 +93,7 @@ fn a_killed_leader_is_replaced_at_once_by_one_election() {
 #[test]
 fn a_new_leader_that_is_killed_is_replaced_at_once_too() {
     scenario_with(among(5), async |cluster| {
-        cluster.use_format(Format::NEWEST).await;
+        cluster.wait_for_reports().await;
         let first = cluster.leader(SHARD);
         cluster.fail_over(AT_ONCE, Cluster::kill).await;
         cluster.remove(first);
@@ -106,7 +105,7 @@ fn a_new_leader_that_is_killed_is_replaced_at_once_too() {
 fn the_follower_with_the_longest_log_is_elected() {
     for behind in 0..2 {
         scenario_with(among(3), async |cluster| {
-            cluster.use_format(Format::NEWEST).await;
+            cluster.wait_for_reports().await;
             let leader = cluster.leader(SHARD);
             let mut followers = cluster.all_but(leader);
             cluster.net.block(leader, followers.remove(behind));
@@ -126,7 +125,7 @@ fn a_frozen_or_isolated_leader_is_replaced_when_its_lease_ends() {
     let isolate = |cluster: &mut Cluster, node| cluster.net.isolate(node);
     for (nodes, fault) in [(3, freeze as fn(&mut Cluster, NodeId)), (5, freeze), (3, isolate)] {
         scenario_with(among(nodes), async |cluster| {
-            cluster.use_format(Format::NEWEST).await;
+            cluster.wait_for_reports().await;
             assert_eq!(cluster.fail_over(AFTER_THE_LEASE, fault).await, 1);
         });
     }
@@ -135,16 +134,8 @@ fn a_frozen_or_isolated_leader_is_replaced_when_its_lease_ends() {
 #[test]
 fn a_killed_leader_that_reads_under_its_lease_keeps_it() {
     scenario_with(with_leases, async |cluster| {
-        cluster.use_format(Format::NEWEST).await;
+        cluster.wait_for_reports().await;
         assert_eq!(cluster.fail_over(AFTER_THE_LEASE, Cluster::kill).await, 1);
-    });
-}
-
-#[test]
-fn before_format_12_a_killed_leader_is_replaced_after_a_timeout() {
-    scenario_with(among(3), async |cluster| {
-        cluster.use_format(format_before(Feature::QuickElections)).await;
-        cluster.fail_over(AFTER_A_TIMEOUT, Cluster::kill).await;
     });
 }
 
@@ -156,7 +147,7 @@ fn a_leader_that_is_wrongly_taken_for_gone_answers_no_stale_read() {
             options.reads = reads;
         };
         scenario_with(change, async |cluster| {
-            cluster.use_format(Format::NEWEST).await;
+            cluster.wait_for_reports().await;
             let deposed = cluster.node(cluster.leader(SHARD));
             let reject = |cluster: &mut Cluster, node| cluster.net.refuse(node, Refusal::All);
             cluster.fail_over(expected.clone(), reject).await;
@@ -233,13 +224,13 @@ impl Disturbance {
         }
     }
 
-    /// The elections that `times` such disturbances cause in a format.
-    fn elections(self, format: Format, times: u64) -> u64 {
+    /// The elections that `times` such disturbances cause.
+    fn elections(self, times: u64) -> u64 {
         let mut options = options(1);
         among(3)(&mut options);
         run_here(options, async |mut cluster| {
             cluster.form().await;
-            cluster.use_format(format).await;
+            cluster.wait_for_reports().await;
             // A node that led both groups would give one away for balance.
             cluster.step_down(NodeId(1), ShardId::META).await;
             sleep(ms(200)).await;
@@ -275,7 +266,7 @@ fn needless_elections_are_only_those_that_no_follower_can_avoid() {
         return;
     }
     let times = test_size::of(2, 20);
-    println!("needless elections in {times} disturbances, before and with quick elections");
+    println!("needless elections in {times} disturbances");
     for (disturbance, expected) in [
         (Disturbance::FlappingLink, 0),
         (Disturbance::CutConnections, 0),
@@ -286,9 +277,8 @@ fn needless_elections_are_only_those_that_no_follower_can_avoid() {
         (Disturbance::BusyLeader(1_000), times),
         (Disturbance::Firewall, times),
     ] {
-        let before = disturbance.elections(format_before(Feature::QuickElections), times);
-        let after = disturbance.elections(Format::NEWEST, times);
-        println!("{:<24}{before:>4}{after:>4}", format!("{disturbance:?}"));
-        assert_eq!((before, after), (0, expected), "{disturbance:?}");
+        let count = disturbance.elections(times);
+        println!("{:<24}{count:>4}", format!("{disturbance:?}"));
+        assert_eq!(count, expected, "{disturbance:?}");
     }
 }

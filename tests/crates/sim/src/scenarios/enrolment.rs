@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use shard_api::ClusterView;
 use shards::EnrolError;
 use tokio::time::sleep;
 
-use super::{format_before, scenario, scenario_with};
+use super::scenario_with;
 use crate::cluster::{Cluster, member};
 use crate::options::Options;
 
@@ -84,18 +84,5 @@ fn an_emptied_node_is_not_replaced_while_one_of_its_shards_has_no_majority() {
         cluster.ready().await;
         let new = cluster.enrol(left, emptied).await.unwrap();
         cluster.start_in_place_of(emptied, new).await;
-    });
-}
-
-#[test]
-fn no_node_enrols_before_the_upgrade_is_finished() {
-    scenario(async |cluster| {
-        cluster.use_format(format_before(Feature::Enrolment)).await;
-        cluster.lose(&[NodeId(3)]).await;
-        for emptied_or_new in [NodeId(3), NodeId(4)] {
-            let refusal = cluster.enrol(NodeId(1), emptied_or_new).await.unwrap_err();
-            assert!(refusal.to_string().contains("weir upgrade finish"), "{refusal}");
-        }
-        assert_eq!(cluster.node(NodeId(1)).outline().node_id_next, 4);
     });
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use base::{EntryId, Feature, NodeId};
+use base::{EntryId, NodeId};
 use bytes::Bytes;
 use shard_api::problem::ProblemKind;
 use shard_api::{AdminError, ClusterView, Management, Shards};
@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::archive::{SHARD, WITHIN, all_archived};
 use super::load::{KEYS, Writes, key, whole};
-use super::{append, format_before, scenario_with};
+use super::{append, scenario_with};
 use crate::cluster::Cluster;
 use crate::faults::archive;
 use crate::promotion::{Survivor, add_standby};
@@ -227,14 +227,5 @@ fn a_standby_that_is_promoted_during_a_write_off_is_refused_or_lacks_only_those_
                 new.kill(standby);
             }
         }
-    });
-}
-
-#[test]
-fn a_write_off_waits_for_its_format() {
-    scenario_with(all_archived, async |cluster| {
-        cluster.use_format(format_before(Feature::WriteOffs)).await;
-        let refusal = cluster.write_off_at(NodeId(1)).await.unwrap_err();
-        assert!(refusal.to_string().contains("upgrade"), "{refusal}");
     });
 }

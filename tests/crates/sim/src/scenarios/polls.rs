@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use base::{EntryId, Feature, NodeId, ShardId};
+use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
 use shard_api::{ClusterView, Shards};
 use streams::command::{Command, DeliveryCommand, GroupCommand, GroupStart, ReadFrom, ReadGroup};
@@ -51,7 +51,6 @@ async fn with_group(cluster: &Cluster) -> ShardId {
     }
     // Otherwise the leader would add the cluster's settings to the log in its own time.
     cluster.call(NodeId(1), async |node| node.configure(Default::default()).await).await.unwrap();
-    assert!(cluster.processes().all(|process| process.node.format().has(Feature::SkippedNumbers)));
     shard
 }
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use base::{Clock, NodeId, ShardId, SlotId};
 use shard_api::problem::ProblemKind;
-use shard_api::{ClusterView, MemberChange, Members};
+use shard_api::{ClusterView, MemberChange};
 use tokio::time::{Instant, sleep};
 
 use super::{append, little_journal, scenario, scenario_with};
-use crate::cluster::{Cluster, member};
+use crate::cluster::Cluster;
 use crate::old_region::judge_return;
 use crate::promotion::{Survivor, add_standby, lag_of};
 
@@ -141,16 +141,5 @@ fn a_drill_stops_nothing_and_each_cluster_names_the_other() {
     scenario(async |cluster| {
         let standby = cluster.far_standby().await;
         judge_return(cluster, standby, false).await;
-    });
-}
-
-#[test]
-fn a_standby_waits_for_its_format() {
-    scenario(async |cluster| {
-        cluster.use_format(base::Format::of(12u32)).await;
-        let change =
-            MemberChange::AddStandby { node: NodeId(4), addresses: member(NodeId(4)).into() };
-        let refusal = cluster.call(FIRST, async |node| node.change_members(change).await).await;
-        assert!(refusal.unwrap_err().to_string().contains("upgrade"));
     });
 }

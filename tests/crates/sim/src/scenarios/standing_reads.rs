@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use futures::future::join_all;
 use resp::Value;
 use shard_api::Shards;
@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use weir_proto::v1;
 
-use super::{format_before, scenario_with};
+use super::scenario_with;
 use crate::cluster::Cluster;
 use crate::connection::{self, Connection};
 use crate::pipe::Delay;
@@ -101,14 +101,6 @@ fn an_append_and_its_delivery_share_a_log_entry_except_with_noack() {
         cluster.ready().await;
         assert_eq!(pending_count(cluster, NodeId(1)).await, 3);
         assert_eq!(entries_for_wake_ups(cluster, "BLOCK 0").await, [1; 3]);
-    });
-}
-
-#[test]
-fn no_read_stands_before_the_format_allows_it() {
-    with_group(async |cluster| {
-        cluster.use_format(format_before(Feature::StandingReads)).await;
-        assert_eq!(entries_for_wake_ups(cluster, "BLOCK 0").await, [2; 3]);
     });
 }
 

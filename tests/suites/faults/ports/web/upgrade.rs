@@ -1,35 +1,33 @@
-//! The console during an upgrade: it asks older nodes nothing that they don't know, and says what waits.
+//! The console during an upgrade: it asks older nodes nothing that they don't know.
 
 use anyhow::ensure;
-use tests::cluster::{Cluster, edit, weir};
+use tests::cluster::{Cluster, edit};
 use tests::timeouts::HANG_LIMIT;
 use tests::{test_size, wait};
 
 use super::{ENABLED, curl};
-use crate::versions::released::{SECOND, Stored};
-use crate::versions::upgrade::{finish, restart_as};
+use crate::versions::released::{PREVIOUS, Stored};
 
 const GROUP_PAGE: &str = "group?key=jobs-in-upgrade&group=g";
-const ADVICE: &str = "weir upgrade finish";
 
-/// Waits until a page of the first node has `text`, and returns that page.
-fn wait_for_page(cluster: &Cluster, page: &str, text: &str) -> String {
+/// Waits until a page of the first node has `text`.
+fn wait_for_page(cluster: &Cluster, page: &str, text: &str) {
     let url = format!("http://{}/{page}", cluster.nodes[0].http());
     let found = wait::until(&format!("{text:?} at {url}"), HANG_LIMIT, || {
         let (code, html) = curl(&[&url]);
         ensure!(code == 200 && html.contains(text), "{code}: {html}");
-        Ok(html)
+        Ok(())
     });
-    found.unwrap()
+    found.unwrap();
 }
 
 #[test]
 #[ignore = "needs curl, Python and libfaketime"]
-fn the_console_opens_during_an_upgrade_and_is_complete_after_it() {
-    let stored = Stored::unpack(SECOND);
+fn the_console_opens_during_an_upgrade() {
+    let stored = Stored::unpack(PREVIOUS);
     let mut cluster = stored.cluster();
     edit(&cluster.nodes[0].file, |text| format!("{text}{ENABLED}")).unwrap();
-    let released = test_size::is_long().then(|| SECOND.program());
+    let released = test_size::is_long().then(|| PREVIOUS.program());
     if let Some(program) = &released {
         cluster.nodes[1..].iter_mut().for_each(|node| node.set_program(program.clone()));
     }
@@ -39,19 +37,13 @@ fn the_console_opens_during_an_upgrade_and_is_complete_after_it() {
     client.ask("XADD jobs-in-upgrade 77-1 f v");
     client.ask("XREADGROUP GROUP g ann STREAMS jobs-in-upgrade >");
 
-    wait_for_page(&cluster, "", ADVICE);
-    wait_for_page(&cluster, "streams?prefix=jobs-in", "jobs-in-upgrade");
-    wait_for_page(&cluster, "stream?key=jobs-in-upgrade", "77-1");
-    wait_for_page(&cluster, "defaults", "None.");
-    wait_for_page(&cluster, "scheduled?key=jobs-in-upgrade", ADVICE);
-    wait_for_page(&cluster, "cluster", "3 of 3");
-    assert!(!wait_for_page(&cluster, GROUP_PAGE, ADVICE).contains("77-1"));
-
-    if released.is_some() {
-        (1..3).for_each(|index| restart_as(&mut cluster, index, &weir().unwrap()));
+    for (page, text) in [
+        ("", "Overview"),
+        ("streams?prefix=jobs-in", "jobs-in-upgrade"),
+        ("stream?key=jobs-in-upgrade", "77-1"),
+        ("cluster", "3 of 3"),
+        (GROUP_PAGE, "77-1"),
+    ] {
+        wait_for_page(&cluster, page, text);
     }
-    let (done, said) = finish(&cluster);
-    assert!(done, "{said}");
-    assert!(!wait_for_page(&cluster, GROUP_PAGE, "77-1").contains(ADVICE));
-    assert!(!wait_for_page(&cluster, "", "Overview").contains(ADVICE));
 }

@@ -14,13 +14,12 @@ use tests::bucket::cost::{append, measure};
 use tests::bucket::proxy::{Fate, Proxy};
 use tests::bucket::{Bucket, URL, point_at};
 use tests::client::{Client, texts};
-use tests::cluster::{Cluster, Deployment, Options, weir_command};
+use tests::cluster::Deployment;
 use tests::program::Program;
 use tests::test_size;
 use tests::timeouts::HANG_LIMIT;
 
 use super::client;
-use crate::versions::released::SECOND;
 
 fn command(deployment: &Deployment, address: &str, line: &str) -> Command {
     let mut command = deployment.command(line).unwrap();
@@ -525,32 +524,4 @@ fn backup_list_is_refused_with_the_command_that_was_meant() {
     let deployment = Deployment::empty().unwrap();
     let line = format!("backup list {}", directory(&deployment));
     deployment.assert_refused(&line, "did you mean `weir backups list URL`?");
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "only in the long form"]
-    fn a_released_node_is_read_whole_and_little_of_it_is_uploaded_again() {
-        let old = SECOND.program();
-        let mut cluster = Cluster::prepare(&Options::one_node()).unwrap();
-        cluster.nodes[0].set_program(old);
-        cluster.start_all().unwrap();
-        let other = Deployment::start(1, "").unwrap();
-        let url = directory(&other);
-        let mut back_up = weir_command().unwrap();
-        back_up.args(["backup", &url, "--node", &cluster.nodes[0].grpc()]);
-        for count in [5000, 10] {
-            let adds = (0..count).map(|number| format!("XADD s * f {number:01000}"));
-            cluster.client(0).ask_all(adds).unwrap();
-            assert!(printed(&mut back_up, 0).contains("its node has an older version"));
-        }
-        let listed = other.run(&format!("backups list {url} --json")).unwrap();
-        let second: serde_json::Value =
-            serde_json::from_str(listed.lines().last().unwrap()).unwrap();
-        assert!(second["uploaded_bytes"].as_u64().unwrap() < 2_000_000, "{second}");
-        other.run(&format!("restore {url}")).unwrap();
-        assert!(client(&other).text("XRANGE s - +") == cluster.client(0).text("XRANGE s - +"));
-    }
 }

@@ -1,26 +1,23 @@
-//! Each released program in one cluster with this one, until the upgrade is finished.
+//! The program of the previous release in one cluster with this one, until the upgrade is finished.
 
 mod elections;
 
 use std::path::Path;
 
 use anyhow::anyhow;
-use base::{Entropy, SeededEntropy};
-use tests::cluster::{Cluster, Login, Options, weir};
+use base::{Entropy, Format, SeededEntropy, ShardId};
+use tests::cluster::{Cluster, Login, Options, run, weir};
+use tests::grpc::{self, block_on};
 use tests::shell::printed;
 use tests::timeouts::HANG_LIMIT;
 use tests::traffic::Traffic;
 use tests::writers::{Plan, Writers};
 
 use super::{
-    NEWEST, assert_newer_requests_are_refused, assert_refused_until_finished, finish,
-    has_strict_rules, restart_as, use_newer_requests, wait_for_strict_rules,
+    StoreState, assert_newer_requests_are_refused, finish, restart_as, use_newer_requests,
+    wait_for_old_format, with_newest,
 };
-use crate::versions::released::{
-    EIGHTH, FIFTH, FIRST, FOURTH, NINTH, Release, SECOND, SEVENTH, SIXTH, Stored, THIRD,
-};
-
-const RELEASES: [Release; 9] = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH];
+use crate::versions::released::{PREVIOUS, RELEASES, Stored};
 
 /// Sends random requests whose effect differs between the rules, and waits until all replicas agree.
 fn use_policies(cluster: &Cluster, seed: u64) {
@@ -62,8 +59,8 @@ fn use_policies(cluster: &Cluster, seed: u64) {
 
 #[test]
 #[ignore = "only in the long form"]
-fn the_rules_of_policies_change_only_once_the_upgrade_is_finished() {
-    let old = SECOND.program();
+fn replicas_of_both_programs_agree_on_groups_with_policies() {
+    let old = PREVIOUS.program();
     let new = weir().unwrap();
     let mut cluster = Cluster::prepare(&Options { shards: 2, ..Options::default() }).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(old.clone()));
@@ -72,11 +69,10 @@ fn the_rules_of_policies_change_only_once_the_upgrade_is_finished() {
     for (seed, (index, program)) in (0..).zip(steps) {
         restart_as(&mut cluster, index, program);
         use_policies(&cluster, seed);
-        assert!(!has_strict_rules(&cluster));
     }
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
-    wait_for_strict_rules(&cluster);
+    with_newest(&cluster, || use_newer_requests(&cluster));
     use_policies(&cluster, 5);
     // A restart replays the log entries of both kinds, each by its own rules.
     cluster.nodes[0].kill();
@@ -93,11 +89,7 @@ fn switch(cluster: &mut Cluster, index: usize, program: &Path, writers: &Writers
 #[test]
 #[ignore = "only in the long form"]
 fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
-    Release::chosen(&RELEASES).for_each(upgrade_and_downgrade);
-}
-
-fn upgrade_and_downgrade(release: Release) {
-    let old = release.program();
+    let old = PREVIOUS.program();
     let new = weir().unwrap();
     let mut cluster = Cluster::prepare(&Options { shards: 2, ..Options::default() }).unwrap();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(old.clone()));
@@ -110,12 +102,7 @@ fn upgrade_and_downgrade(release: Release) {
         let (done, said) = if index > 0 { finish(&cluster) } else { (false, "upgrade it".into()) };
         assert!(!done && said.contains("upgrade it"), "{said}");
         switch(&mut cluster, index, &new, &writers);
-        if [FIRST, SECOND].contains(&release) {
-            assert_refused_until_finished(&cluster, index, &NEWEST);
-        }
-        if release == FIRST {
-            assert_newer_requests_are_refused(&cluster, index);
-        }
+        with_newest(&cluster, || assert_newer_requests_are_refused(&cluster, index));
     }
     for index in [2, 0, 1] {
         switch(&mut cluster, index, &old, &writers);
@@ -125,7 +112,7 @@ fn upgrade_and_downgrade(release: Release) {
     }
     let (done, said) = finish(&cluster);
     assert!(done, "{said}");
-    use_newer_requests(&cluster);
+    with_newest(&cluster, || use_newer_requests(&cluster));
     writers.wait_more(200, HANG_LIMIT).unwrap();
     cluster.restart(1).unwrap();
     writers.wait_more(200, HANG_LIMIT).unwrap();
@@ -152,11 +139,7 @@ fn upgrade_and_downgrade(release: Release) {
 #[test]
 #[ignore = "only in the long form"]
 fn a_released_version_started_by_mistake_on_all_nodes_does_no_harm() {
-    Release::chosen(&[FIRST, SECOND]).for_each(start_by_mistake_on_all_nodes);
-}
-
-fn start_by_mistake_on_all_nodes(release: Release) {
-    let old = release.program();
+    let old = PREVIOUS.program();
     let new = weir().unwrap();
     let mut cluster = Cluster::start(&Options::one_shard()).unwrap();
     let mut client = cluster.client(0);
@@ -187,8 +170,9 @@ fn start_by_mistake_on_all_nodes(release: Release) {
     let mut client = cluster.client(0);
     client.ask_all((0..20_000).map(|_| format!("XADD long * f {value}"))).unwrap();
     let first = client.text("XRANGE long - + COUNT 100");
-    let version = |index| std::fs::read(cluster.data_dir(index).join("store/format")).unwrap()[0];
-    let are_raised = || (0..3).all(|index| version(index) == 11);
+    let has_checkpoint =
+        |index| StoreState::of(&cluster, index).checkpoints.contains_key(&ShardId(0));
+    let are_raised = || (0..3).all(has_checkpoint);
     tests::wait::until_true("a checkpoint in every store", HANG_LIMIT, are_raised).unwrap();
     start_by_mistake(&mut cluster);
     assert_eq!(cluster.client(1).text("XRANGE long - + COUNT 100"), first);
@@ -197,12 +181,8 @@ fn start_by_mistake_on_all_nodes(release: Release) {
 #[test]
 #[ignore = "only in the long form"]
 fn released_data_is_upgraded_and_downgraded_under_clients_of_every_port() {
-    Release::chosen(&RELEASES).for_each(upgrade_and_downgrade_stored);
-}
-
-fn upgrade_and_downgrade_stored(release: Release) {
-    let old = release.program();
-    let stored = Stored::unpack(release);
+    let old = PREVIOUS.program();
+    let stored = Stored::unpack(PREVIOUS);
     let login = Login::default();
     let mut cluster = stored.cluster();
     cluster.nodes.iter_mut().for_each(|node| node.set_program(old.clone()));
@@ -220,4 +200,41 @@ fn upgrade_and_downgrade_stored(release: Release) {
     written.check(&cluster.nodes[0], &login).unwrap();
     cluster.client(0).ask_all(written.0.iter().map(|(stream, _)| format!("DEL {stream}"))).unwrap();
     stored.check(&cluster);
+}
+
+#[test]
+#[ignore = "only in the long form"]
+fn beside_nodes_whose_last_upgrade_was_never_finished_a_node_waits_until_it_is() {
+    // The command goes to a node of either program.
+    for (release, asked) in [(RELEASES[1], 0), (RELEASES[RELEASES.len() - 2], 1)] {
+        let stored = Stored::unpack(release);
+        let mut cluster = stored.cluster();
+        cluster.nodes[1..].iter_mut().for_each(|node| node.set_program(PREVIOUS.program()));
+        let before = StoreState::of(&cluster, 0);
+        cluster.nodes.iter_mut().for_each(|node| node.start().unwrap());
+        cluster.nodes[1..].iter_mut().for_each(|node| node.wait_ready(HANG_LIMIT).unwrap());
+        // The others serve, and a change of the users asks every node for a checkpoint.
+        let requests =
+            ["XADD meanwhile * f v", "ACL SETUSER ann", "ACL DELUSER ann", "DEL meanwhile"];
+        cluster.client(1).ask_all(requests.map(String::from)).unwrap();
+        let append = async { grpc::client(&cluster, 1).append(grpc::numbered("refused", 1)).await };
+        let refused = block_on(append).unwrap_err().to_string();
+        assert!(refused.contains("weir upgrade finish"), "{refused}");
+        wait_for_old_format(&cluster, 0);
+        cluster.nodes[0].stop().unwrap();
+        assert_eq!(StoreState::of(&cluster, 0), before);
+
+        cluster.nodes[0].start().unwrap();
+        let is_finished = || {
+            run(&["upgrade", "finish", "--node", &cluster.nodes[asked].grpc()])
+                .unwrap()
+                .status
+                .success()
+        };
+        tests::wait::until_true("all nodes to answer", HANG_LIMIT, is_finished).unwrap();
+        cluster.wait_ready(HANG_LIMIT).unwrap();
+        assert_eq!(cluster.status().unwrap()["format"], Format::OLDEST.number());
+        stored.check(&cluster);
+        cluster.wait_equal(HANG_LIMIT).unwrap();
+    }
 }

@@ -91,7 +91,6 @@ fn open(
     let store = Arc::new(store.clone());
     let cache = Arc::new(BlockCache::new(cache_bytes));
     let replica = Replica::open(Setup {
-        format: Default::default(),
         shard: SHARD,
         journal: journal.clone(),
         store: store.clone(),

@@ -95,8 +95,7 @@ fn corpus() -> Vec<Vec<u8>> {
         cluster_checksum: 5,
         format: 0,
     };
-    let hello =
-        frames::Hello { lane: Lane::Bulk, connection: 8, beats: true, address: None, greeting };
+    let hello = frames::Hello { lane: Lane::Bulk, connection: 8, address: None, greeting };
     corpus.push(frames::encode_hello(&hello).encode_to_vec());
     corpus
 }

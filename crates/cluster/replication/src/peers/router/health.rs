@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -53,7 +53,7 @@ impl Router {
     /// Takes what has arrived from a peer; `None` if it is not connected.
     pub fn sample_link(&self, peer: NodeId) -> Option<LinkSample> {
         let arrived = self.health.arrivals.lock().get_mut(&peer).map(std::mem::take);
-        let sample = match arrived.filter(|_| self.format.has(Feature::Health)) {
+        let sample = match arrived {
             Some(arrived) => LinkSample { received: self.link.received_bytes(peer), ..arrived },
             None => LinkSample::default(),
         };
@@ -62,9 +62,6 @@ impl Router {
 
     /// Sends a bulletin on one connection to a peer, and a beat on the other.
     pub fn send_bulletin(&self, peer: NodeId, bulletin: &Bulletin) {
-        if !self.format.has(Feature::Health) {
-            return;
-        }
         let send = |lane, kind, head| {
             drop(self.link.send(peer, lane, Message { kind, head, ..Message::default() }));
         };

@@ -12,11 +12,11 @@ pub(crate) const REFUSAL: u8 = 7;
 pub(crate) const NOTICE: u8 = 8;
 /// The sender's replicas and leaderships; it gets no reply.
 pub(crate) const REPORT: u8 = 9;
-/// The sender's vitals, from format 15 on; it gets no reply.
+/// The sender's vitals; it gets no reply.
 pub(crate) const BULLETIN: u8 = 10;
-/// Shows that the lane of log entries works, from format 15 on. Its head is empty, or padding.
+/// Shows that the lane of log entries works. Its head is empty, or padding.
 pub(crate) const BEAT: u8 = 11;
-/// The other variants of `BusMessage`, from format 15 on; they get no reply.
+/// The other variants of `BusMessage`; they get no reply.
 pub(crate) const SCRIPT_NOTICE: u8 = 12;
 pub(crate) const SCRIPTS_ANSWERED: u8 = 13;
 pub(crate) const NOTICE_BARRIER: u8 = 14;

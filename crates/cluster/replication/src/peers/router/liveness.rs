@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use tokio::time::{Instant, sleep};
 
 use super::Router;
@@ -44,9 +44,6 @@ impl Router {
 
     /// Greets a peer whose connection has just closed, until it is connected again or gone.
     pub async fn check_liveness(self: Arc<Self>, peer: NodeId) {
-        if !self.format.has(Feature::QuickElections) {
-            return;
-        }
         let connected_at = self.peer(peer).connected_at;
         // A later connection gets a check of its own.
         let is_unchanged = || {

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use bytes::Bytes;
 use futures::future::{BoxFuture, try_join_all};
 use shard_api::{BusMessage, BusPeers, MessagePosition, Notice, PeerAnswers};
@@ -48,11 +48,7 @@ impl BusPeers for Router {
                 }
             }
         };
-        let peers = self
-            .connected_peers()
-            .into_iter()
-            .filter(|_| self.format.has(Feature::SubscriberCounts));
-        Box::pin(try_join_all(peers.map(ask)))
+        Box::pin(try_join_all(self.connected_peers().into_iter().map(ask)))
     }
 
     fn own_id(&self) -> NodeId {

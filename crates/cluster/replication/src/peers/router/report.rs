@@ -7,8 +7,8 @@
 //! memory: held, limit, size of a large key, each u64, main kind u8, count u16, for each: shard u16, bytes u64
 //! ```
 //!
-//! The flags are 1 for "wants events" and, from format 12 on, 2 for "reads by quorum". Only a standby
-//! sets 4. Flag 8 is set from format 15 on.
+//! The flags are 1 for "wants events" and 2 for "reads by quorum". Only a standby
+//! sets 4. Flag 8 says that the memory follows.
 
 use std::collections::BTreeMap;
 

@@ -137,3 +137,16 @@ async fn a_notice_arrives_as_it_was_sent_and_a_malformed_one_ends_the_connection
     router.broadcast(&notice);
     assert!(link.sent.lock().is_empty(), "nobody is connected");
 }
+
+#[test]
+fn only_programs_since_the_previous_release_may_connect() {
+    let (router, _) = router_with_peer(7);
+    for format in 0..=Format::NEWEST.number() + 1 {
+        let greeting = Greeting { from: PEER, to: ME, format, ..router.greeting(PEER) };
+        match router.check_greeting(&greeting) {
+            Ok(()) => assert!(format >= Format::OLDEST.number()),
+            Err(Rejection::TooOldProgram(PEER)) => assert!(format < Format::OLDEST.number()),
+            Err(other) => panic!("format {format}: {other}"),
+        }
+    }
+}

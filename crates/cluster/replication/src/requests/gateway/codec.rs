@@ -3,10 +3,10 @@
 //!
 //! ```text
 //! queries   count u32, each: length u32, query; then, unless it is 0 and no bounds follow, splits u16;
-//!           then, from format 16, the bounds of each reply: reserved bytes u32, most bytes to read u32 (0: none)
+//!           then, for a leader on another node, the bounds of each reply: reserved bytes u32, most bytes to read u32 (0: none)
 //! outcome   0, count u32, each: length u32, reply
 //!           | a `RequestError` as Borsh lays it out
-//! in place of the reply to a command, from format 17:   254 withheld, bytes u64 | 255 lost
+//! in place of the reply to a command:   254 withheld, bytes u64 | 255 lost
 //! collection   incarnation's count u64, its random number u64, sequence number u64, reserved bytes u64
 //!
 //! follower's read   a `Follower` as Borsh lays it out, queries

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use base::{Feature, NodeId};
+use base::NodeId;
 use futures::future::Either;
 use shard_api::client_memory::{Purpose, Reservation};
 use shard_api::{Outcome, ProposeError, ReplyBounds, ReplyKind, ReplyRoom, ReplySender};
@@ -275,8 +275,8 @@ impl Gateway {
 
     /// Reserves memory for the replies of a remote leader, and returns how large each may be.
     fn bounds_for_leader(&mut self, rooms: &[ReplyRoom]) -> Vec<ReplyBounds> {
-        let GatewaySetup { route, router, memory, .. } = &self.setup;
-        if route.here().is_some() || !router.format.has(Feature::ReplyBounds) {
+        let GatewaySetup { route, memory, .. } = &self.setup;
+        if route.here().is_some() {
             return Vec::new();
         }
         let spare = self.reads.spare.insert(memory.charge(0));
@@ -285,12 +285,9 @@ impl Gateway {
     }
 
     /// Returns a description of this node's replica to send to the leader, and the replica itself. `None`
-    /// unless the cluster's format lets followers take part in reads.
+    /// if this node has no replica that can take part.
     fn offer_replica(&self, queries: &Queries) -> Option<(Follower, Arc<Shard>)> {
-        let GatewaySetup { router, route, origin, .. } = &self.setup;
-        if !router.format.has(Feature::ReadsByTerm) {
-            return None;
-        }
+        let GatewaySetup { route, origin, .. } = &self.setup;
         let replica = route.replica()?;
         let wait_for = if self.reads.may_be_continued {
             WaitFor::AnyEntry

@@ -5,7 +5,6 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use base::{Feature, Format};
 use shard_api::client_memory::{Purpose, Reservation, SMALL_BYTES};
 use shard_api::{ClientMemory, NO_REPLY_MEMORY, ReplyKind};
 use streams::ReplyMemory;
@@ -17,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::cold::Fetched;
 use super::handle::Request;
 use super::reads::PendingRead;
-use super::{CallResult, Gateway, GatewaySetup, PendingWrite, legacy, to_index};
+use super::{CallResult, Gateway, PendingWrite, to_index};
 
 /// The memory that the replies to one run share while plenty is free. A larger reply costs a second call.
 const SPARE_BYTES: usize = 256 << 10;
@@ -31,7 +30,7 @@ const LEADER_PAUSE: Duration = Duration::from_millis(20);
 impl Gateway {
     /// What the run with these numbers says about the memory for its replies, and the reservation of its spare bytes.
     pub(super) fn reply_memory(&self, numbers: Range<u64>) -> Option<(ReplyMemory, Reservation)> {
-        let GatewaySetup { router, memory, .. } = &self.setup;
+        let memory = &self.setup.memory;
         let writes = self.writes.range(to_index(numbers.start - self.lowest)..);
         let mut rooms = numbers
             .zip(writes)
@@ -40,7 +39,7 @@ impl Gateway {
             .peekable();
         let expects_data = rooms.peek().is_some();
         let awaited = self.withheld.awaited_below(self.lowest);
-        if !expects_data && awaited.is_empty() || !router.format.has(Feature::WithheldReplies) {
+        if !expects_data && awaited.is_empty() {
             return None;
         }
         let mut spare = memory.charge(0);
@@ -129,15 +128,9 @@ impl PendingRead {
 impl PendingWrite {
     /// Keeps the reply of a command that is about to be sent from being large, if its size is unknown and the node has
     /// no room.
-    pub(super) fn fit_reply(&mut self, memory: &ClientMemory, format: Format) {
-        if !self.waiter.as_ref().is_some_and(|waiter| waiter.has_unknown_size) {
-            return;
-        }
-        if memory.is_full() {
+    pub(super) fn fit_reply(&mut self, memory: &ClientMemory) {
+        if self.waiter.as_ref().is_some_and(|waiter| waiter.has_unknown_size) && memory.is_full() {
             self.command.limit_delivery(SMALL_BYTES as u64);
-        }
-        if self.uncertain_sends == 0 && legacy::refuses_unknown_sizes(memory, format) {
-            self.fail(NO_REPLY_MEMORY);
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use base::{Feature, Format, NodeId};
+use base::NodeId;
 use bytes::Bytes;
 use streams::command::{Command, DeliveryCommand, ReadGroup, Stamp, Step};
 use streams::event::Event;
@@ -68,7 +68,6 @@ pub(super) struct View<'a> {
     pub(super) state: &'a State,
     pub(super) now: Instant,
     pub(super) stamp: Stamp,
-    pub(super) format: Format,
     pub(super) connection_of: &'a dyn Fn(NodeId) -> Connection,
 }
 
@@ -243,14 +242,8 @@ impl<R> LeaderWaits<R> {
 
     /// Proposes the standing reads of woken readers, and answers the polls of nodes that have news.
     fn wake(&mut self, view: &View<'_>) {
-        // An older node would hand the same read over again at once.
         let is_large = |read: &Command| {
-            view.format.has(Feature::ReplyBounds)
-                && view
-                    .state
-                    .command_reply_size(read)
-                    .above(STANDING_REPLY_BYTES_MAX as u64)
-                    .is_some()
+            view.state.command_reply_size(read).above(STANDING_REPLY_BYTES_MAX as u64).is_some()
         };
         for (of, id) in self.registry.take_woken() {
             let Some(node) = self.nodes.get_mut(&of) else { continue };

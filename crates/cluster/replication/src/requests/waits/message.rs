@@ -1,7 +1,7 @@
 //! Messages about waits between a node and a shard's leader, and their encoding. No I/O.
 //!
 //! A message is its version, and then a [`Message`] or a [`WaitReply`] in the layout of `peers::layout`.
-//! Those with standing reads need format 12, and have tags of their own:
+//! Those with standing reads have tags of their own:
 //!
 //! ```text
 //! update   3, update, ids of the waits, length u32, batch with a run for each

@@ -87,8 +87,6 @@ pub(super) struct Sender {
     /// How many times the shard has been split, according to this node's map: see
     /// [`CommandRun::splits`].
     pub(super) splits: u16,
-    /// Whether the cluster's format has standing reads.
-    pub(super) may_stand: bool,
 }
 
 impl Sender {
@@ -290,7 +288,7 @@ impl NodeWaits {
     /// wait gets no ticket; its client is then woken by a hint.
     fn hand_over(&mut self, id: u64, sender: Sender) -> Option<CommandRun> {
         let open = self.open.get_mut(&id)?;
-        let may_stand = sender.may_stand && open.sent && open.stage == Stage::Waiting;
+        let may_stand = open.sent && open.stage == Stage::Waiting;
         let is_small = |read: &&Command| read.approximate_bytes() <= STANDING_BYTES_MAX;
         let read = open.wait.standing.as_deref().filter(|_| may_stand).filter(is_small)?.clone();
         let ticket = self.read_sessions.take(id)?;
@@ -399,8 +397,7 @@ mod tests {
 
     /// Sends the next update, and has it confirmed.
     fn send(waits: &mut NodeWaits) -> Update {
-        let update =
-            waits.next_update(Sender { origin: Origin::default(), splits: 0, may_stand: true });
+        let update = waits.next_update(Sender { origin: Origin::default(), splits: 0 });
         assert!(
             waits.receive(CallResult::Update(Some(WaitReply::Woken(Woken::default())))).is_ok()
         );

@@ -21,7 +21,7 @@ use self::readers::{QueueName, UNDELIVERED_MAX, claim, entries_wanted, queues_of
 pub(crate) type WaitId = (NodeId, u64);
 
 /// A wait's position in the order of arrival.
-type Place = u64;
+type Arrival = u64;
 
 struct Wait {
     id: WaitId,
@@ -31,9 +31,9 @@ struct Wait {
 
 #[derive(Default)]
 struct Queue {
-    waiting: BTreeSet<Place>,
+    waiting: BTreeSet<Arrival>,
     /// Woken readers, and how many entries each may take.
-    promised: BTreeMap<Place, u64>,
+    promised: BTreeMap<Arrival, u64>,
     /// The time at which the group's RATE limit allows further deliveries.
     alarm_ms: Option<u64>,
     /// Whether a reader was skipped because its `Offer` allowed no entries. The offer can change merely because
@@ -47,12 +47,12 @@ pub(crate) struct Registry {
     /// The leader's current time. With an older time, the registry might repeatedly wake a reader that then
     /// finds nothing.
     now_ms: u64,
-    next: Place,
-    waits: BTreeMap<Place, Wait>,
-    places: BTreeMap<WaitId, Place>,
+    next: Arrival,
+    waits: BTreeMap<Arrival, Wait>,
+    places: BTreeMap<WaitId, Arrival>,
     queues: BTreeMap<QueueName, Queue>,
     /// Group reads with CLAIM: they also take entries that other consumers left pending.
-    claims: BTreeSet<Place>,
+    claims: BTreeSet<Arrival>,
     woken: Vec<WaitId>,
     /// Nodes that may be dead. Their readers of groups keep their places, but are passed over.
     absent: BTreeSet<NodeId>,
@@ -70,7 +70,7 @@ impl Registry {
     }
 
     /// Which deliveries the reader at `place` may get from the stream `key`. `None` for a read without a group.
-    fn offer(&self, state: &State, key: &[u8], place: Place, now_ms: u64) -> Option<Offer> {
+    fn offer(&self, state: &State, key: &[u8], place: Arrival, now_ms: u64) -> Option<Offer> {
         let Query::WouldDeliver(read) = &self.waits[&place].query else { return None };
         Some(state.offer(key, read, now_ms))
     }
@@ -149,12 +149,12 @@ impl Registry {
         self.wake_ready(state, &Vec::from_iter(self.queues.keys().cloned()));
     }
 
-    fn is_present(&self, place: Place) -> bool {
+    fn is_present(&self, place: Arrival) -> bool {
         self.absent.is_empty() || !self.absent.contains(&self.waits[&place].id.0)
     }
 
     /// The readers of a group that may be woken, in their order.
-    fn idle<'a>(&'a self, queue: &'a Queue) -> impl Iterator<Item = Place> + 'a {
+    fn idle<'a>(&'a self, queue: &'a Queue) -> impl Iterator<Item = Arrival> + 'a {
         queue.waiting.iter().copied().filter(|place| self.is_present(*place))
     }
 
@@ -184,11 +184,11 @@ impl Registry {
         for name in self.queues_of_key(key) {
             let (_, Some(group)) = &name else { continue };
             let mut left = state.deliverable(key, group, count);
-            let offer = |place: &Place| self.offer(state, key, *place, self.now_ms(state));
+            let offer = |place: &Arrival| self.offer(state, key, *place, self.now_ms(state));
             let idle = self.idle(&self.queues[&name]);
             let able = idle.filter(|place| offer(place).is_some_and(|it| it.entries_max > 0));
             let standing = able.take_while(|it| stands(self.waits[it].id));
-            let readers: Vec<Place> = standing.take(left as usize).collect();
+            let readers: Vec<Arrival> = standing.take(left as usize).collect();
             for (others, place) in (0..readers.len() as u64).rev().zip(readers) {
                 let wait = &self.waits[&place];
                 let share = left.div_ceil(others + 1).min(entries_wanted(&wait.query));
@@ -214,7 +214,7 @@ impl Registry {
 
     /// Wakes the reader in this place if there is something for it. For a group read, wakes the
     /// first readers in line instead.
-    fn wake_in_place(&mut self, state: &State, place: Place) {
+    fn wake_in_place(&mut self, state: &State, place: Arrival) {
         let Some(wait) = self.waits.get(&place) else { return };
         match &wait.query {
             Query::WouldDeliver(_) => {
@@ -231,7 +231,7 @@ impl Registry {
         let now_ms = self.now_ms(state);
         names.iter().for_each(|name| self.wake_for_entries(state, name, now_ms));
         // Each reader once, however many streams it names: `may_claim` checks all of them.
-        let claiming: BTreeSet<Place> =
+        let claiming: BTreeSet<Arrival> =
             names.iter().filter_map(|name| self.first_to_claim(name)).collect();
         for place in claiming {
             if self.may_claim(state, place, now_ms) {
@@ -244,9 +244,9 @@ impl Registry {
     fn wake_for_entries(&mut self, state: &State, name: &QueueName, now_ms: u64) {
         let Some(queue) = self.queues.get(name) else { return };
         let (key, group) = name;
-        let woken: Vec<Place> = match group {
+        let woken: Vec<Arrival> = match group {
             None => {
-                let is_ready = |place: &&Place| state.is_ready(&self.waits[*place].query);
+                let is_ready = |place: &&Arrival| state.is_ready(&self.waits[*place].query);
                 queue.waiting.iter().filter(is_ready).copied().collect()
             }
             Some(group) => match state.undelivered(key, group, now_ms, UNDELIVERED_MAX) {
@@ -268,7 +268,7 @@ impl Registry {
     }
 
     /// The first reader with CLAIM that waits in a queue. Searches the smaller of the two sets.
-    fn first_to_claim(&self, name: &QueueName) -> Option<Place> {
+    fn first_to_claim(&self, name: &QueueName) -> Option<Arrival> {
         let queue = self.queues.get(name)?;
         if self.claims.len() < queue.waiting.len() {
             self.claims
@@ -282,7 +282,7 @@ impl Registry {
 
     /// Whether a reader with CLAIM has an entry to claim, and no woken reader of the same streams
     /// may take it first.
-    fn may_claim(&self, state: &State, place: Place, now_ms: u64) -> bool {
+    fn may_claim(&self, state: &State, place: Arrival, now_ms: u64) -> bool {
         let Some(wait) = self.waits.get(&place).filter(|_| self.is_present(place)) else {
             return false;
         };
@@ -302,8 +302,8 @@ impl Registry {
         &self,
         queue: &Queue,
         mut left: Deliverable,
-        offer: impl Fn(Place) -> Option<Offer>,
-    ) -> (Vec<Place>, bool) {
+        offer: impl Fn(Arrival) -> Option<Offer>,
+    ) -> (Vec<Arrival>, bool) {
         let promised = self.promises(queue).fold(0, u64::saturating_add);
         let woken_count = self.promises(queue).count() as u64;
         left.new = left.new.saturating_sub(promised.saturating_sub(left.due));
@@ -325,7 +325,7 @@ impl Registry {
         (served, has_passed_over)
     }
 
-    fn wake(&mut self, place: Place) {
+    fn wake(&mut self, place: Arrival) {
         let Some(wait) = self.waits.get(&place) else { return };
         for name in &wait.queues {
             if let Some(queue) = self.queues.get_mut(name) {

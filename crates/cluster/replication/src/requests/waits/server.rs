@@ -177,7 +177,6 @@ impl WaitServer {
             state: data.state(),
             now: Instant::now(),
             stamp: self.clock.stamp(),
-            format: self.router.format.get(),
             connection_of,
         };
         let actions = self.waits.step(&view, input);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::planted::{Bug, is_planted};
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use futures::future::OptionFuture;
 use shard_api::{Pending, ReplyRoom, ReplySender, SubscriptionChange, Wait, Wake};
 use streams::Origin;
@@ -239,9 +239,8 @@ impl Subscriptions {
         let SubscriptionsSetup { route, router, routing, shard, origin, .. } = &self.setup;
         let Some(target) = route.target() else { return };
         let splits = routing.table().map.splits_of(*shard);
-        let may_stand = router.format.has(Feature::StandingReads);
         let epoch = self.waits.epoch();
-        for call in self.waits.take_calls(Sender { origin: *origin, splits, may_stand }) {
+        for call in self.waits.take_calls(Sender { origin: *origin, splits }) {
             match call {
                 Call::Message(message) => self.send(epoch, target, message),
                 Call::Void(ticket, run) => {

@@ -83,17 +83,10 @@ impl Producer {
         str::from_utf8(self.id.split(|byte| *byte == 0).next()?).ok()?.parse().ok()
     }
 
-    /// The feature that the optional fields need, if there are any.
-    pub(crate) fn feature(&self) -> Option<Feature> {
-        match self {
-            Self { content: Some(_), .. } | Self { former_id: Some(_), .. } => {
-                Some(Feature::ComparedRequests)
-            }
-            Self { follows: Some(_), .. } => Some(Feature::FollowingAppends),
-            Self { answered: Some(_), .. } => Some(Feature::NumberedAppends),
-            Self { former_name: Some(_), .. } => Some(Feature::FormerProducers),
-            _ => None,
-        }
+    /// The feature that an append with this producer needs.
+    pub(crate) fn feature(&self) -> Feature {
+        let is_compared = self.content.is_some() || self.former_id.is_some();
+        if is_compared { Feature::ComparedRequests } else { Feature::Released }
     }
 
     /// The names under which the producer's id may be remembered: the current and the former name.

@@ -39,7 +39,7 @@ impl Command {
                     if command.returns_value() { Returns::Strings } else { Returns::Little };
                 let adds =
                     if command.needs_disk_space() { Adds::Strings(command) } else { Adds::Nothing };
-                changes(command.feature(), Keys::OfStrings(command))
+                changes(Feature::Released, Keys::OfStrings(command))
                     .costing(returns, adds, Visits::Nothing)
                     .growing_if(command.needs_disk_space())
                     .in_scripts(CallSteps::Strings(command))
@@ -49,7 +49,7 @@ impl Command {
             }
             // Its steps decide what else it needs, adds and costs.
             Self::Transaction(transaction) => {
-                changes(Feature::Streams, Keys::OfTransaction(transaction))
+                changes(Feature::Released, Keys::OfTransaction(transaction))
                     .costing(Returns::Steps(&transaction.steps), Adds::Nothing, Visits::Nothing)
                     .reading(Reads::Steps(&transaction.steps))
                     .on_any_type()
@@ -63,12 +63,12 @@ impl Command {
                 .on_any_type()
                 .routed(Routing::KeysTogether)
                 .with_list(script),
-            Self::Void | Self::Misplaced => changes(Feature::Streams, Keys::None).costing(
+            Self::Void | Self::Misplaced => changes(Feature::Released, Keys::None).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::Nothing,
             ),
-            Self::Damaged => changes(Feature::WriteOffs, Keys::None).costing(
+            Self::Damaged => changes(Feature::Released, Keys::None).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::Nothing,

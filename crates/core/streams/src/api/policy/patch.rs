@@ -85,30 +85,17 @@ impl PolicyPatch {
             .find(is_equal)
     }
 
-    /// The feature that the cluster's format must have for a command with this patch.
+    /// The feature that the cluster's format must have for a command with this patch. Even an option that is only cleared
+    /// has a number that older programs don't know.
     pub fn feature(&self) -> Feature {
-        self.values.feature(match self.as_released() {
-            Some(ReleasedPatch::Basic) => Feature::Controls,
-            Some(ReleasedPatch::WithControls | ReleasedPatch::WithQuotas) => Feature::Quotas,
-            // Even an option that is only cleared has a number that older programs don't know.
-            None => {
-                let of_named = self.named.iter().map(|option| option.row().feature);
-                of_named.fold(Feature::PolicyPatches, Feature::later)
-            }
-        })
+        self.named.iter().map(|option| option.row().feature).fold(Feature::Released, Feature::later)
     }
 
     /// Removes the options that the patch only clears and that `format` lacks. No policy has them, and older nodes
     /// can't decode them.
     pub fn fit(&mut self, format: Format) {
         let Self { named, values } = self;
-        named.retain(|it| {
-            let feature = it.row().feature;
-            // A patch of format 14 may name all earlier options.
-            feature.since() <= Feature::PolicyPatches.since()
-                || format.has(feature)
-                || values.get(*it).is_some()
-        });
+        named.retain(|it| format.has(it.row().feature) || values.get(*it).is_some());
     }
 }
 

@@ -2,12 +2,9 @@
 //! doesn't compile without a row.
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
-use base::Feature::{
-    self, Console, Controls, OldestEntries, Policies, RulesV13, Schedules, Streams, Strings, Tokens,
-};
+use base::Feature::{self, Released};
 use bytes::Bytes;
 
-use crate::api::key::KeyType;
 use crate::api::named_keys::Keys::{self, Many, One};
 use crate::api::request_size::{List, OVERHEAD};
 use crate::api::string::StringAttribute;
@@ -21,10 +18,10 @@ impl Query {
         match self {
             // Entries
             Self::Length { key } => {
-                reads(Streams, One(key), Little).on_followers().in_stub().short()
+                reads(Released, One(key), Little).on_followers().in_stub().short()
             }
-            &Self::Range { ref key, start, end, count, reverse, trimmed_up_to } => reads(
-                trimmed_up_to.map_or(Streams, |_| Feature::TrimmedIds),
+            &Self::Range { ref key, start, end, count, reverse, .. } => reads(
+                Released,
                 One(key),
                 match count {
                     Some(0) => QueryReads::Nothing,
@@ -33,42 +30,39 @@ impl Query {
             )
             .on_followers(),
             Self::RangeRest(rest) => {
-                reads(RulesV13, One(&rest.key), QueryReads::RestOfRange(rest)).on_followers()
+                reads(Released, One(&rest.key), QueryReads::RestOfRange(rest)).on_followers()
             }
             &Self::Read { count, limits, ref streams } => reads(
-                Streams,
+                Released,
                 Keys::OfRead(streams),
                 QueryReads::Streams { count, limits, streams },
             )
             .on_followers(),
             Self::LastIds { keys } => {
-                reads(Streams, Many(keys), Little).on_any_type().on_followers().in_stub()
+                reads(Released, Many(keys), Little).on_any_type().on_followers().in_stub()
             }
             &Self::Scheduled { ref key, after, count } => {
-                reads(Schedules, One(key), QueryReads::Scheduled { after, count })
+                reads(Released, One(key), QueryReads::Scheduled { after, count })
             }
-            Self::Stream { key } => reads(Streams, One(key), QueryReads::Ends(key)).on_followers(),
+            Self::Stream { key } => reads(Released, One(key), QueryReads::Ends(key)).on_followers(),
             Self::StreamFull { key, count } => {
-                reads(Streams, One(key), QueryReads::EntriesAndGroups { key, count: *count })
+                reads(Released, One(key), QueryReads::EntriesAndGroups { key, count: *count })
             }
 
             // Groups
             Self::Groups { key } => {
-                reads(Streams, One(key), QueryReads::Groups { page: None }).on_followers()
+                reads(Released, One(key), QueryReads::Groups { page: None }).on_followers()
             }
             Self::GroupPage { key, from, count } => {
-                reads(Tokens, One(key), QueryReads::Groups { page: Some((from, *count)) })
+                reads(Released, One(key), QueryReads::Groups { page: Some((from, *count)) })
                     .with(from)
             }
-            Self::Consumers { key, group } => reads(Streams, One(key), Descriptions).with(group),
-            Self::Policy { key, group } => reads(Policies, One(key), Descriptions).with(group),
-            &Self::Holds { ref key, ref group, keys_max, lists_largest } => {
-                let feature = if lists_largest { Feature::RulesV14 } else { Controls };
-                reads(feature, One(key), QueryReads::Holds { group, keys_max }).with(group)
+            Self::Consumers { key, group } => reads(Released, One(key), Descriptions).with(group),
+            Self::Policy { key, group } => reads(Released, One(key), Descriptions).with(group),
+            &Self::Holds { ref key, ref group, keys_max, .. } => {
+                reads(Released, One(key), QueryReads::Holds { group, keys_max }).with(group)
             }
-            Self::Blocker { key, group, .. } => {
-                reads(Feature::Quotas, One(key), Little).with(group)
-            }
+            Self::Blocker { key, group, .. } => reads(Released, One(key), Little).with(group),
             Self::Erasure(erasure) => reads(Feature::Erasure, One(&erasure.key), Descriptions)
                 .with(&erasure.from_group)
                 .with_list(&erasure.ids),
@@ -78,83 +72,76 @@ impl Query {
             Self::OrphanedResults { key, from } => {
                 reads(Feature::Erasure, One(key), Descriptions).with(&from.group)
             }
-            Self::Reasons { key, group, .. } => {
-                reads(Feature::Reasons, One(key), Descriptions).with(group)
-            }
+            Self::Reasons { key, group, .. } => reads(Released, One(key), Descriptions).with(group),
             Self::Jobs { key, group, ids } => {
-                reads(Feature::Jobs, One(key), QueryReads::Jobs { group, ids })
+                reads(Released, One(key), QueryReads::Jobs { group, ids })
                     .on_followers()
                     .with(group)
                     .with_list(ids)
             }
             Self::Tokens { key, group, tokens } => {
-                reads(Feature::Jobs, One(key), Little).on_followers().with(group).with_list(tokens)
+                reads(Released, One(key), Little).on_followers().with(group).with_list(tokens)
             }
             Self::OldestUnacknowledged { key, group } => {
-                reads(OldestEntries, One(key), Little).with(group)
+                reads(Released, One(key), Little).with(group)
             }
             Self::PendingSummary { key, group } => {
-                reads(Streams, One(key), Descriptions).on_followers().with(group)
+                reads(Released, One(key), Descriptions).on_followers().with(group)
             }
             Self::PendingRange { key, group, consumer, count, .. } => {
-                reads(Streams, One(key), QueryReads::Pending { key, group, count: *count })
+                reads(Released, One(key), QueryReads::Pending { key, group, count: *count })
                     .on_followers()
                     .with(group)
                     .with(consumer.as_ref())
             }
             Self::PendingPage { key, group, .. } => {
-                reads(Console, One(key), Descriptions).with(group)
+                reads(Released, One(key), Descriptions).with(group)
             }
-            Self::WouldDeliver(read) => {
-                reads(read.feature(), Keys::OfGroupRead(&read.streams), Little)
-                    .with(&read.group)
-                    .with(&read.consumer)
-            }
+            Self::WouldDeliver(read) => reads(Released, Keys::OfGroupRead(&read.streams), Little)
+                .with(&read.group)
+                .with(&read.consumer),
 
             // Keys of any type
             Self::String { key, attribute } => {
-                reads(Strings, One(key), QueryReads::Strings(*attribute))
+                reads(Released, One(key), QueryReads::Strings(*attribute))
                     .on_any_type()
                     .on_followers()
             }
             Self::Strings { keys } => {
-                reads(Strings, Many(keys), QueryReads::Strings(StringAttribute::Value))
+                reads(Released, Many(keys), QueryReads::Strings(StringAttribute::Value))
                     .on_any_type()
                     .on_followers()
             }
-            Self::Collection { key, of_type, reading } => {
-                reads(reading.feature(*of_type), One(key), QueryReads::Elements(key, reading))
+            Self::Collection { key, reading, .. } => {
+                reads(Released, One(key), QueryReads::Elements(key, reading))
                     .on_any_type()
                     .on_followers()
                     .with_list(reading)
             }
             Self::CombinedSets { keys, .. } => {
-                reads(Feature::FifthEdition, Many(keys), QueryReads::Sets(keys))
-                    .on_any_type()
-                    .on_followers()
+                reads(Released, Many(keys), QueryReads::Sets(keys)).on_any_type().on_followers()
             }
             Self::Exists { keys } => {
-                reads(Streams, Many(keys), Little).on_any_type().on_followers().in_stub().short()
+                reads(Released, Many(keys), Little).on_any_type().on_followers().in_stub().short()
             }
-            Self::Type { key } => reads(Streams, One(key), Little).on_any_type().in_stub().short(),
+            Self::Type { key } => reads(Released, One(key), Little).on_any_type().in_stub().short(),
             Self::Lifetime { key, .. } => {
-                reads(Streams, One(key), Little).on_any_type().in_stub().short()
+                reads(Released, One(key), Little).on_any_type().in_stub().short()
             }
-            Self::Object { key, .. } => reads(Streams, One(key), Little).on_any_type(),
+            Self::Object { key, .. } => reads(Released, One(key), Little).on_any_type(),
 
             // All keys of a shard
-            Self::KeysCount => reads(Streams, Keys::None, Little),
-            Self::KeysAhead { .. } => reads(RulesV13, Keys::None, Descriptions),
-            Self::KeyAt { .. } => reads(Streams, Keys::None, Descriptions),
+            Self::KeysCount => reads(Released, Keys::None, Little),
+            Self::KeysAhead { .. } => reads(Released, Keys::None, Descriptions),
+            Self::KeyAt { .. } => reads(Released, Keys::None, Descriptions),
             Self::Keys { pattern } => {
-                reads(Streams, Keys::None, QueryReads::KeyNames).with(pattern)
+                reads(Released, Keys::None, QueryReads::KeyNames).with(pattern)
             }
-            Self::Scan { pattern, only, .. } => {
-                reads(only.map_or(Streams, KeyType::feature), Keys::None, Descriptions)
-                    .with(pattern.as_ref())
+            Self::Scan { pattern, .. } => {
+                reads(Released, Keys::None, Descriptions).with(pattern.as_ref())
             }
             Self::StreamPage { prefix, from, .. } => {
-                reads(Tokens, Keys::None, Descriptions).with(prefix).with(from)
+                reads(Released, Keys::None, Descriptions).with(prefix).with(from)
             }
         }
     }

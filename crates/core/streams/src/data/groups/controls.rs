@@ -161,12 +161,12 @@ impl Group {
     }
 
     /// The time before which a pause or the rate allows no delivery.
-    pub(crate) fn held_until_ms(&self) -> u64 {
+    pub(crate) fn next_delivery_allowed_ms(&self) -> u64 {
         self.meta.paused_until_ms.unwrap_or(0).max(self.rate_allows_ms())
     }
 
-    pub(crate) fn is_held(&self, now_ms: u64) -> bool {
-        now_ms < self.held_until_ms()
+    pub(crate) fn is_paused_or_throttled(&self, now_ms: u64) -> bool {
+        now_ms < self.next_delivery_allowed_ms()
     }
 
     pub(crate) fn is_paused(&self, now_ms: u64) -> bool {

@@ -86,7 +86,7 @@ impl Group {
             _ if self.is_paused(now_ms) => WaitsFor::Resume,
             Some(pending) => WaitsFor::Job(pending),
             None if self.names.is_empty() => WaitsFor::Consumer,
-            None if self.is_held(now_ms) => WaitsFor::Rate,
+            None if self.is_paused_or_throttled(now_ms) => WaitsFor::Rate,
             None if self.room(rules, now_ms, 1) == 0 => WaitsFor::Place,
             None => WaitsFor::Turn,
         }

@@ -98,10 +98,10 @@ impl<'a> ReaderView<'a> {
             let frees_key = || self.frees_key_ms().is_some_and(|at_ms| at_ms <= self.now_ms);
             (self.has_new() || frees_key()).then_some(Next::NewEntries)
         });
-        let is_held = self.group.is_held(self.now_ms);
+        let must_wait = self.group.is_paused_or_throttled(self.now_ms);
         let wait = once_with(move || {
-            let until_ms = if is_held {
-                self.group.held_until_ms()
+            let until_ms = if must_wait {
+                self.group.next_delivery_allowed_ms()
             } else {
                 self.next_ready_ms(takes).into_iter().chain(self.frees_key_ms()).min()?
             };
@@ -110,7 +110,7 @@ impl<'a> ReaderView<'a> {
 
         let at_once =
             pending.map(|(id, fate)| Next::Pending(id, fate)).chain(in_line.chain(new).flatten());
-        at_once.take_while(move |_| !is_held).chain(wait.flatten())
+        at_once.take_while(move |_| !must_wait).chain(wait.flatten())
     }
 
     /// The first item that would justify a Raft log entry for the read, or else the time until which to wait.

@@ -21,9 +21,7 @@ const COMMANDS: &str = include_str!("../../../tests/golden/commands.txt");
 const QUERIES: &str = include_str!("../../../tests/golden/queries.txt");
 const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 
-/// The newest released format, and the tags that its programs can decode. They change only when a further
-/// format is released.
-const RELEASED_FORMAT: u32 = 17;
+/// The tags that the previous release can decode. They change only when `Format::OLDEST` does.
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
@@ -136,7 +134,7 @@ fn a_new_tag_at_any_depth_needs_a_feature_of_a_new_format() {
         numbers.for_each(|number| tags.note_sent((kind.to_owned(), number), feature));
     }
     let released = released_tags();
-    let waits = |tag: &Tag| tags.since.get(tag).is_some_and(|it| *it > Format::of(RELEASED_FORMAT));
+    let waits = |tag: &Tag| tags.since.get(tag).is_some_and(|it| *it > Format::OLDEST);
 
     let ungated = Vec::from_iter(tags.decodable.difference(&released).filter(|tag| !waits(tag)));
     assert!(ungated.is_empty(), "each needs a sample whose feature is not released: {ungated:?}");

@@ -9,7 +9,6 @@ use base::Feature;
 use bytes::Bytes;
 
 use super::group_values;
-use super::pending_values;
 use super::values;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
@@ -96,7 +95,7 @@ impl Piece {
     /// accepts.
     pub(crate) fn feature(&self) -> Feature {
         let features = self.parts.iter().map(|(name, value)| feature_of_part(name, value));
-        features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Restore)
+        features.max_by_key(|feature| feature.since()).unwrap_or(Feature::Released)
     }
 }
 
@@ -106,15 +105,13 @@ pub(crate) fn part_named(name: &[u8]) -> Option<PartKey> {
     PartKey::decode(&part_key(StreamNumber(0), name))
 }
 
-/// The feature that a cluster needs to restore this part of a backup piece. An invalid part needs only
-/// `Feature::Restore`, because every version of Weir refuses it.
+/// The feature that a cluster needs to restore this part of a backup piece. An invalid part needs no
+/// new one, because every version of Weir refuses it.
 pub(super) fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
     let Some(part) = part_named(name) else {
-        return Feature::Restore;
+        return Feature::Released;
     };
     match part {
-        PartKey::TurnChunk(..) | PartKey::RateChunk(..) => Feature::Quotas,
-        PartKey::ReasonChunk(..) => Feature::Reasons,
         PartKey::CancelledChunk(..)
             if value.starts_with(&[super::order_values::VERSION_FOREIGN]) =>
         {
@@ -123,32 +120,29 @@ pub(super) fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         PartKey::CancelledChunk(..) | PartKey::CancelledRunChunk(..) => Feature::Jobs,
         PartKey::Timetable(_, TimetablePart::Fetched(FIRST_ARCHIVABLE..)) => Feature::RulesV18,
         PartKey::Timetable(..) => record::feature_of(value),
-        PartKey::Touched(_) => Feature::Defaults,
-        PartKey::KeyChunk(..) => Feature::Controls,
-        PartKey::PendingChunk(..) => pending_values::feature_of(value.first().copied()),
         PartKey::Group(_, number) => match group_values::read_group(number, value) {
-            Ok((_, group)) => group.feature(Feature::Restore),
-            Err(_) => Feature::Restore,
+            Ok((_, group)) => group.feature(Feature::Released),
+            Err(_) => Feature::Released,
         },
-        PartKey::Elements(..) => Feature::Collections,
         PartKey::FingerprintChunk(..)
             if value.starts_with(&[super::request_ids::VERSION_COMPARED]) =>
         {
             Feature::RulesV18
         }
         PartKey::FingerprintChunk(..) => Feature::RulesV15,
-        PartKey::Stream(number) => match values::read_key(number, value) {
-            Ok(record) if record.stream().is_some_and(|it| it.meta.max_trimmed_id.is_some()) => {
-                Feature::TrimmedIds
-            }
-            Ok(record) => record.collection().map_or(Feature::Restore, |it| it.of_type.feature()),
-            Err(_) => Feature::Restore,
-        },
         PartKey::Block(_) if Block::has_blanks(value) => Feature::Erasure,
         PartKey::Tail(_) if values::read_tail(value).is_ok_and(|it| it.open.has_blanks()) => {
             Feature::Erasure
         }
         PartKey::Session(_)
+        | PartKey::Stream(_)
+        | PartKey::TurnChunk(..)
+        | PartKey::RateChunk(..)
+        | PartKey::ReasonChunk(..)
+        | PartKey::Touched(_)
+        | PartKey::KeyChunk(..)
+        | PartKey::PendingChunk(..)
+        | PartKey::Elements(..)
         | PartKey::Block(_)
         | PartKey::IndexChunk(..)
         | PartKey::IndexPage(..)
@@ -159,7 +153,7 @@ pub(super) fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
         | PartKey::Expiry(_)
         | PartKey::Watch(_)
         | PartKey::ProducerChunk(..)
-        | PartKey::Piece(..) => Feature::Restore,
+        | PartKey::Piece(..) => Feature::Released,
     }
 }
 

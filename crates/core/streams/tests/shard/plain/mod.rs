@@ -175,7 +175,7 @@ impl Stream {
         before - self.length()
     }
 
-    pub(crate) fn is_held(&self, id: EntryId) -> bool {
+    pub(crate) fn is_unfinished(&self, id: EntryId) -> bool {
         self.groups.values().any(|group| group.last < id || group.pending.contains_key(&id))
     }
 
@@ -183,7 +183,7 @@ impl Stream {
     pub(crate) fn lets_go(&mut self, id: EntryId, references: References) -> bool {
         match references {
             References::Keep => true,
-            References::Acked => !self.is_held(id),
+            References::Acked => !self.is_unfinished(id),
             References::Delete => {
                 self.groups.values_mut().for_each(|group| drop(group.pending.remove(&id)));
                 true

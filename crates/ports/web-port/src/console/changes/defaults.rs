@@ -11,8 +11,8 @@ use streams::forecast::{Assumption, Idleness};
 
 use super::change::{Change, Preview, finished};
 use super::question::{Count, ENTRIES, Question, STREAMS};
-use super::selection::read_all;
 use super::{form, retention};
+use crate::console::reads::read_all;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Done, View};
 use crate::console::view::{names, sentences, units};
@@ -101,6 +101,9 @@ async fn count(
     change: DefaultsChange,
     question: Question,
 ) -> Result<Question, CallFailure> {
+    if !backend.has_forecasts() {
+        return Ok(question.noting([retention::UNCOUNTED]));
+    }
     let page = backend.streams(change.prefix().clone(), Bytes::new(), STREAMS_MAX).await?;
     let assumption = match change {
         DefaultsChange::Set(defaults) => Assumption::Defaults(defaults),
@@ -114,8 +117,7 @@ async fn count(
     let mut losers = Vec::new();
     for (stream, forecast) in page.items.iter().zip(forecasts) {
         // The stream may have been deleted since it was listed.
-        let Some(forecast) = forecast else { continue };
-        let Some(forecast) = forecast else { return Ok(question.noting([retention::UNCOUNTED])) };
+        let Some(forecast) = forecast.flatten() else { continue };
         let name = names::short(&stream.key);
         if forecast.idleness == Idleness::DeletedIn(0) {
             deleted_count += 1;

@@ -4,7 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
 use port_common::backend::Backend;
-use port_common::failure::{CallFailure, Code, Outcome};
+use port_common::failure::{CallFailure, Code};
 use port_common::limits::ITEMS_MAX;
 use port_common::rights::Operation;
 use streams::Texts;
@@ -114,17 +114,8 @@ async fn append_all(
     entries: Vec<Texts>,
     producer: Option<RequestName>,
 ) -> Result<Next, CallFailure> {
-    let answers = append::run(&backend, &key, entries, producer, None).await;
-    let failures: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
-    let Some(&failure) = failures.first() else {
-        return Ok(finished(Link::stream(&key), Done::Appended, answers.len() as u64));
-    };
-    let refused_count = failures.iter().filter(|it| it.outcome() == Outcome::None).count();
-    if refused_count == answers.len() {
-        Err(failure.clone())
-    } else {
-        Err(failure.clone().after_changes())
-    }
+    let ids = append::run(&backend, &key, entries, producer, None).await?;
+    Ok(finished(Link::stream(&key), Done::Appended, ids.len() as u64))
 }
 
 pub(super) fn delete<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {

@@ -17,7 +17,7 @@ use streams::jobs::JobState;
 use super::change::{Change, Preview, Write, backend_for, finished};
 use super::form;
 use super::question::{self, Count, JOBS, Question};
-use super::selection::read_all;
+use crate::console::reads::read_all;
 use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
 use crate::console::view::{names, units};

@@ -1,5 +1,5 @@
-//! The preview of a change: what it selects, how many that are, and the old and new settings. Confirming submits the
-//! original form again. No I/O.
+//! The page that previews a change and asks for its confirmation. It shows what the change selects, how many items that
+//! are, and the old and new settings. The confirmation submits the original form again. This file does no I/O.
 
 use axum::http::StatusCode;
 use base::EntryId;
@@ -107,18 +107,19 @@ impl Question {
         self
     }
 
-    /// Has the user asked again if the premise is another by the time of the confirmation.
+    /// Records a fact on which the preview rests, such as a group's position. If that fact has changed when the user
+    /// confirms, the console shows the new preview and asks again.
     pub(super) fn assuming(self, premise: impl ToString) -> Self {
         Self { premise: Some(premise.to_string()), ..self }
     }
 
-    /// Whether [`Question::is_open`] can be true for this form.
+    /// Whether the form may still need a confirmation. If not, the caller need not build the question.
     pub(super) fn may_be_open(form: &Params) -> bool {
         !form.is_checked("confirmed") || form.has("shown")
     }
 
-    /// Whether the user has yet to confirm this. A confirmation of another premise or other settings doesn't count, unless
-    /// these are already in effect, as after a double click.
+    /// Whether the form lacks a valid confirmation. A confirmation is valid for the facts and settings that its preview has
+    /// shown. It is also valid if the new settings are in effect already, as after a double click.
     pub(super) fn is_open(&self, form: &Params) -> bool {
         let matters =
             self.premise.is_some() || self.settings.iter().any(|[_, old, new]| old != new);

@@ -5,18 +5,16 @@ use std::collections::BTreeMap;
 
 use base::EntryId;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::StreamExt;
 use port_common::backend::Backend;
 use port_common::failure::{CallFailure, if_found};
 use port_common::rights::Operation;
 use streams::{DeadLetterMetadata, Texts};
 
 use super::question::Question;
+use crate::console::reads::read_all;
 use crate::console::view::{names, units};
 use crate::console::visit::Visit;
-
-/// The most reads that a preview has under way at once.
-const READS_MAX: usize = 8;
 
 /// The most groups of a stream that a preview looks at.
 const GROUPS_MAX: u64 = 200;
@@ -74,13 +72,6 @@ impl Selection {
 
 fn origin_of(fields: &Texts) -> Option<(Bytes, Bytes)> {
     DeadLetterMetadata::of(fields).map(|it| (it.stream, it.group))
-}
-
-/// Runs reads, a few at a time.
-pub(super) async fn read_all<T>(
-    reads: Vec<impl Future<Output = Result<T, CallFailure>>>,
-) -> Result<Vec<T>, CallFailure> {
-    stream::iter(reads).buffered(READS_MAX).try_collect().await
 }
 
 /// Adds the groups that have yet to finish an entry up to `last`, if the user may see them.

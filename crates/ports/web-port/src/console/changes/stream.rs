@@ -1,6 +1,6 @@
 //! Handles the console's forms that create, trim and delete a stream.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use port_common::backend::Backend;
 use port_common::failure::{CallFailure, Code};
@@ -119,18 +119,16 @@ pub(super) fn delete<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure
     write.asking(visit, async move |backend| {
         let stream = backend.stream(&key).await?;
         let groups = units::counted(stream.groups_count, "group", "groups");
-        let mut question = Question::new(format!(
+        let question = Question::new(format!(
             "Delete {} with its {groups}? Only a backup brings it back.",
             names::short(&key)
         ))
         .counting("Deleted", Count::Exactly(1), STREAMS)
         .counting("Removed for good", Count::Exactly(stream.length), ENTRIES)
         .noting(["Whatever is appended until you confirm goes, too."]);
-        if visit.has(Feature::Schedules) {
-            let scheduled_count = backend.scheduled(&key, None, 1).await?.total;
-            question =
-                question.counting("Never appended", Count::Exactly(scheduled_count), SCHEDULED);
-        }
+        let scheduled_count = backend.scheduled(&key, None, 1).await?.total;
+        let question =
+            question.counting("Never appended", Count::Exactly(scheduled_count), SCHEDULED);
         selection::name_busy_groups(visit, &key, EntryId::MAX, question).await
     })
 }

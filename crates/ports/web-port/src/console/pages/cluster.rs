@@ -3,7 +3,6 @@
 use base::{NodeId, ShardId};
 use maud::{Markup, html};
 use port_common::metrics::figures::{Figures, ShardFigures};
-use port_common::metrics::last_backup_s;
 use port_common::rights::Operation;
 use shard_api::problem::lag_text;
 use shard_api::{NodeState, NodeStatus, PeerStatus, ShardPlacement, SplitStage, Zone};
@@ -52,7 +51,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
 }
 
 fn figures(status: &NodeStatus, now_ms: u64) -> Markup {
-    let last_backup = match last_backup_s(status) {
+    let last_backup = match status.last_backup_s {
         0 => "none".to_owned(),
         seconds => units::ago(now_ms.saturating_sub(seconds * 1000)),
     };

@@ -3,7 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::time::Duration;
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
@@ -158,7 +158,7 @@ impl Subject<'_> {
         html! {
             div.actions #actions {
                 @if self.may(Operation::SetPolicy) { (self.policy_form()) }
-                @if self.visit.has(Feature::Controls) { (self.pause_or_resume()) }
+                (self.pause_or_resume())
                 @if self.may(Operation::SeekGroup) { (forms::seek().folded(&self.to(Action::Seek))) }
                 @if let Some(link) = dead_letters { (parts::link_button(&link, "Dead letters")) }
             }

@@ -1,7 +1,7 @@
 //! The list of the consumer groups of all streams, ordered by stream and then by group.
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt};
 use maud::{Markup, html};
 use port_common::dead_letters::Counting;
 use port_common::failure::{CallFailure, if_found};
@@ -10,6 +10,7 @@ use streams::reply::GroupStatus;
 
 use super::causes;
 use super::group::lag;
+use crate::console::reads::{in_order, read_all};
 use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
@@ -22,9 +23,6 @@ const PAGE_GROUPS: usize = 50;
 
 /// The most streams that one page examines. A stream without groups costs no read of its own.
 const STREAMS_MAX: u64 = 500;
-
-/// The most reads that a page has under way at once.
-const READS_MAX: usize = 8;
 
 const COLUMNS: [Column; 5] = [
     Column::text("Stream"),
@@ -57,7 +55,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         let counting = visit.site.count_dead_letters();
         let reads: Vec<_> =
             listed.groups.iter().map(|(key, it)| row(visit, &counting, key, it)).collect();
-        let rows: Vec<_> = stream::iter(reads).buffered(READS_MAX).try_collect().await?;
+        let rows = read_all(reads).await?;
         table(&COLUMNS, rows)
     } else if listed.next.is_some() {
         parts::empty("These streams have no group. More streams follow on the next page.", None)
@@ -99,7 +97,7 @@ pub(super) async fn read(
         backend.groups(&it.key, from, PAGE_GROUPS as u64)
     }));
     // A read begins only when it is polled, so the streams behind a full page are not read.
-    let mut pages = stream::iter(reads).buffered(READS_MAX);
+    let mut pages = in_order(reads);
     let mut groups = Vec::new();
     for key in streams.items.iter().map(|it| &it.key) {
         let read = pages.next().await.expect("each stream has a read");

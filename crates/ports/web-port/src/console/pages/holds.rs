@@ -1,15 +1,13 @@
 //! Renders why a consumer group withholds deliveries, for the pages of groups and entries: a pause, the
 //! MAXPENDING limit, or the ordering of entries by key.
 
-use base::EntryId;
 use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
 use port_common::metrics::reached_pending_max;
 use port_common::rights::Operation;
-use streams::Texts;
 use streams::controls::{BlockingKey, Holds, KeyBacklog, Pause};
-use streams::limits::{HOLDS_VALUE_BYTES_MAX, ORDER_BLOCKED_MAX};
+use streams::limits::ORDER_BLOCKED_MAX;
 use streams::priority::Level;
 use streams::reply::GroupStatus;
 
@@ -28,19 +26,6 @@ const LARGEST_COLUMNS: [Column; 3] =
     [Column::text("Key"), Column::number("Blocked entries"), Column::number("Pending entries")];
 
 const LEVEL_COLUMNS: [Column; 2] = [Column::text("Level"), Column::number("Waiting entries")];
-
-/// Whether an entry waits behind a pending entry with the same ordering key. Applies to an entry that
-/// the group has read past and that is not pending.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Blocked {
-    Behind(EntryId),
-    /// No pending entry holds this entry's ordering key, so it only waits for its turn.
-    InLine,
-    No,
-    /// Unknown: the entry's ordering key is not among the listed blocking keys, but the list doesn't
-    /// account for all blocked entries.
-    Perhaps,
-}
 
 /// Reads what withholds a group's deliveries. The result lists up to `keys_max` ordering keys that block
 /// entries, but only if the caller may use XGROUP HOLDS.
@@ -197,45 +182,5 @@ fn row(key: &[u8], field: &[u8], blocking: &BlockingKey) -> Markup {
         td { span.muted { (names::shown(field)) " " } (names::shown(&blocking.value)) }
         td.id { a.name href=(Link::entry(key, blocking.pending)) { (blocking.pending) } }
         td.number { (units::count(blocking.blocked_count)) }
-    }
-}
-
-/// Finds out whether an entry is blocked, by looking up its ordering key among the blocking keys in
-/// `holds`. `field` is the entry field that the group's ORDERBY names.
-pub(super) fn blocked(holds: &Holds, field: &[u8], id: EntryId, entry: &Texts) -> Blocked {
-    let Some((_, value)) = entry.pairs().find(|(name, _)| *name == field) else {
-        return Blocked::No;
-    };
-    // A value of this length may be the beginning of several.
-    let is_whole = value.len() < HOLDS_VALUE_BYTES_MAX;
-    let listed_count: u64 = holds.blocking.iter().map(|it| it.blocked_count).sum();
-    match holds.blocking.iter().find(|it| it.value == value) {
-        _ if holds.blocked_count == 0 => Blocked::No,
-        _ if !is_whole => Blocked::Perhaps,
-        Some(blocking) if blocking.pending < id => Blocked::Behind(blocking.pending),
-        Some(_) => Blocked::No,
-        None if listed_count == holds.blocked_count => Blocked::No,
-        None => Blocked::Perhaps,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_entry_counts_as_done_only_if_it_cannot_be_blocked() {
-        let id = |ms| EntryId::new(ms, 0);
-        let of = |blocked_count, ms, entry: [&str; 2]| {
-            let ann = BlockingKey { value: "ann".into(), pending: id(5), blocked_count: 2 };
-            let holds = Holds { blocked_count, blocking: vec![ann], ..Holds::default() };
-            blocked(&holds, b"user", id(ms), &Texts::of(entry))
-        };
-        assert_eq!(of(2, 6, ["user", "ann"]), Blocked::Behind(id(5)));
-        assert_eq!(of(2, 4, ["user", "ann"]), Blocked::No);
-        assert_eq!(of(2, 6, ["user", "bob"]), Blocked::No);
-        assert_eq!(of(3, 6, ["user", "bob"]), Blocked::Perhaps);
-        assert_eq!(of(3, 6, ["other", "ann"]), Blocked::No);
-        assert_eq!(of(2, 6, ["user", &"a".repeat(999)]), Blocked::Perhaps);
     }
 }

@@ -22,7 +22,7 @@ pub(super) const READ_TIMEOUT: Duration = Duration::from_millis(1500);
 pub(super) struct Notable {
     pub(super) groups: Vec<GroupFigures>,
     /// Whether these are all groups that the user may see.
-    is_whole: bool,
+    pub(super) is_whole: bool,
 }
 
 impl Notable {
@@ -70,7 +70,7 @@ impl Notable {
                 oldest_ms: oldest.map_or(0, |id| visit.now_ms.saturating_sub(id.ms)),
                 dead_letters: status.dead_letters_count,
                 own_dead_letters: counting.of_group(key, status).await,
-                lost: Some(status.lost_count),
+                lost: status.lost_count,
                 dead_letter_key: dead_letter_key.unwrap_or_default().into(),
             });
         }

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use base::Feature;
 use bytes::Bytes;
 use futures::future::join_all;
 use maud::{Markup, html};
@@ -55,8 +54,10 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Page {
     let examined =
         join_all(notable.groups.iter().take(EXAMINED_MAX).map(|it| examine(visit, &status, it)))
             .await;
+    let known_count = examined.iter().filter(|(_, causes)| causes.is_some()).count();
+    let are_all_examined = notable.is_whole && known_count == notable.groups.len();
     let body = html! {
-        (health(&status, &problems, waiting_work(&examined), failed_jobs(&notable.groups)))
+        (health(&status, &problems, waiting_work(&examined), failed_jobs(&notable.groups), are_all_examined))
         (losses(&notable.groups))
         (lacking_figures(&status, &nodes))
         @if visit.client.may(Operation::Monitor, []) { (charts(&rates)) }
@@ -128,7 +129,7 @@ fn failed_jobs(groups: &[GroupFigures]) -> Option<Markup> {
 
 /// All losses of the groups' lives. A problem reports only those that the present leader has seen lately.
 fn losses(groups: &[GroupFigures]) -> Markup {
-    let count = groups.iter().filter_map(|it| it.lost).sum();
+    let count = groups.iter().map(|it| it.lost).sum();
     html! {
         @if let Some(worst) = groups.iter().max_by_key(|it| it.lost).filter(|_| count > 0) {
             p.muted #losses {
@@ -144,35 +145,41 @@ fn health(
     problems: &[ProblemRecord],
     waiting_work: Option<Markup>,
     failed_jobs: Option<Markup>,
+    are_all_examined: bool,
 ) -> Markup {
     let nodes = units::counted(status.peers.len() as u64, "node", "nodes");
     let shards_count = status.map.as_ref().map_or(0, |map| map.len().into());
     let shards = units::counted(shards_count, "shard", "shards");
     html! {
-            @if let Some(missing) = status.waits_for() {
-                p.notice.bad #majority {
-                    strong { "No majority. " }
-                    "This node waits for " (missing) ". Until then it can neither read nor write."
-                }
-            }
-            @if !problems.is_empty() {
-                (parts::problems(problems))
-            } @else if let Some(waiting_work) = waiting_work {
-                p.notice #problems {
-                    strong { "The cluster is well, but work waits: " } (waiting_work)
-                    @if let Some(failed_jobs) = failed_jobs { "Jobs have failed: " (failed_jobs) }
-                    (nodes) ", " (shards) "."
-                }
-    } @else if let Some(failed_jobs) = failed_jobs {
-                p.notice #problems {
-                    strong { "The cluster is well, but jobs have failed: " }
-                    (failed_jobs)
-                    (nodes) ", " (shards) "."
-                }
-            } @else {
-                p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
+        @if let Some(missing) = status.waits_for() {
+            p.notice.bad #majority {
+                strong { "No majority. " }
+                "This node waits for " (missing) ". Until then it can neither read nor write."
             }
         }
+        @if !problems.is_empty() {
+            (parts::problems(problems))
+        } @else if let Some(waiting_work) = waiting_work {
+            p.notice #problems {
+                strong { "The cluster is well, but work waits: " } (waiting_work)
+                @if let Some(failed_jobs) = failed_jobs { "Jobs have failed: " (failed_jobs) }
+                (nodes) ", " (shards) "."
+            }
+        } @else if let Some(failed_jobs) = failed_jobs {
+            p.notice #problems {
+                strong { "The cluster is well, but jobs have failed: " }
+                (failed_jobs)
+                (nodes) ", " (shards) "."
+            }
+        } @else if are_all_examined {
+            p.notice.good #problems { strong { "All is well. " } (nodes) ", " (shards) "." }
+        } @else {
+            p.notice.good #problems {
+                strong { "The cluster is well. " } "Not all groups were examined: see "
+                a href=(Link::to(View::Groups)) { "their list" } ". " (nodes) ", " (shards) "."
+            }
+        }
+    }
 }
 
 /// A notice if nodes are connected but have sent no figures.
@@ -183,9 +190,6 @@ fn lacking_figures(status: &NodeStatus, nodes: &Nodes) -> Markup {
         @if silent_count > 0 {
             p.notice #silent {
                 "The figures lack " (units::counted(silent_count, "node", "nodes")) "."
-                @if !status.format.has(Feature::Console) {
-                    " Run " code { "weir upgrade finish" } " to get those of all."
-                }
             }
         }
     }

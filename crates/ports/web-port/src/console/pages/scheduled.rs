@@ -1,6 +1,5 @@
 //! The scheduled entries of one stream, in the order in which they are due.
 
-use base::Feature;
 use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
@@ -59,7 +58,7 @@ async fn part(visit: &Visit<'_>, key: &Bytes) -> Result<Markup, CallFailure> {
 
 /// The first scheduled entries, for the page of their stream. Empty if there are none to show.
 pub(super) async fn card(visit: &Visit<'_>, key: &Bytes) -> Result<Markup, CallFailure> {
-    if !visit.has(Feature::Schedules) || !visit.client.may_use(Operation::ListScheduled, key) {
+    if !visit.client.may_use(Operation::ListScheduled, key) {
         return Ok(Markup::default());
     }
     let backend = visit.client.doing(Operation::ListScheduled)?;

@@ -1,7 +1,7 @@
 //! The list of streams.
 
-use base::{EntryId, Feature};
-use futures::{StreamExt, stream};
+use base::EntryId;
+use futures::StreamExt;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
 use port_common::rights::Operation;
@@ -9,6 +9,7 @@ use streams::reply::StreamStatus;
 
 use super::stream::oldest_id;
 use crate::console::forms;
+use crate::console::reads::in_order;
 use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
@@ -18,9 +19,6 @@ use crate::console::view::{names, parts, sentences, units};
 use crate::console::visit::Visit;
 
 const PAGE_STREAMS: u64 = 50;
-
-/// The most streams whose oldest entry is read at the same time. Each entry may be large.
-const READS_MAX: usize = 8;
 
 const COLUMNS: [Column; 8] = [
     Column::text("Stream"),
@@ -49,8 +47,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         parts::empty("There is no stream yet. The first entry creates one:", Some(command))
     };
     let search = Input::new("Name begins with", "prefix").value(prefix).example("orders");
-    let has_defaults =
-        visit.has(Feature::Defaults) && visit.client.may(Operation::ListDefaults, []);
+    let has_defaults = visit.client.may(Operation::ListDefaults, []);
     let body = html! {
         div.actions #actions {
             (new_stream(visit))
@@ -73,7 +70,7 @@ fn new_stream(visit: &Visit<'_>) -> Markup {
 
 async fn list(visit: &Visit<'_>, streams: &[StreamStatus]) -> Markup {
     let reads: Vec<_> = streams.iter().map(|it| oldest_id(visit, it)).collect();
-    let oldest_ids: Vec<_> = stream::iter(reads).buffered(READS_MAX).collect().await;
+    let oldest_ids: Vec<_> = in_order(reads).collect().await;
     let rows = streams.iter().zip(oldest_ids).map(|(it, oldest)| row(visit, it, oldest));
     table(&COLUMNS, rows)
 }

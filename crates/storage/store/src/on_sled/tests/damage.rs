@@ -9,7 +9,7 @@ use super::*;
 const SHARDS: [ShardId; 3] = [ShardId(0), ShardId(1), ShardId::META];
 
 /// A store with three shards at checkpoint 3, and what is visible in it.
-fn built(place: &Place) -> Vec<Vec<(Bytes, Bytes)>> {
+fn built(place: &StoreDir) -> Vec<Vec<(Bytes, Bytes)>> {
     let store = place.open();
     for number in 1..=3u64 {
         for shard in SHARDS {
@@ -82,12 +82,12 @@ fn trials() -> u64 {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_flipped_bit_is_never_a_silent_loss() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let expected = built(&place);
     let bytes = fs::metadata(place.path().join("db")).unwrap().len();
     let entropy = SeededEntropy::new(11);
     let counts = count((0..trials()).map(|_| {
-        let bad = Place::new();
+        let bad = StoreDir::new();
         copy(&place.path(), &bad.path());
         let file = fs::File::options().read(true).write(true).open(bad.path().join("db")).unwrap();
         let at = entropy.below(bytes);
@@ -103,12 +103,12 @@ fn a_flipped_bit_is_never_a_silent_loss() {
 
 #[test]
 fn a_cut_file_is_never_a_silent_loss() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let expected = built(&place);
     let bytes = fs::metadata(place.path().join("db")).unwrap().len();
     let entropy = SeededEntropy::new(12);
     let counts = count((0..trials() / 2).map(|_| {
-        let bad = Place::new();
+        let bad = StoreDir::new();
         copy(&place.path(), &bad.path());
         let file = fs::File::options().write(true).open(bad.path().join("db")).unwrap();
         file.set_len(entropy.below(bytes)).unwrap();
@@ -135,7 +135,7 @@ fn a_write_after_a_failed_one_reports_damage_exactly_if_that_one_did() {
         (error::damaged(SHARD, b"key", "the cause"), true),
         (Error::Io(std::io::Error::other("the cause")), false),
     ] {
-        let place = Place::new();
+        let place = StoreDir::new();
         let store = place.open();
         store.write::<()>(SHARD, |_, _| Err(first)).unwrap_err();
         let later = store.put(ShardId::META, CheckpointNumber(1), &[part("a", "b")]).unwrap_err();
@@ -148,7 +148,7 @@ fn a_write_after_a_failed_one_reports_damage_exactly_if_that_one_did() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn every_lost_record_is_noticed() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let expected = built(&place);
     let name = catalogue::tree_name(SHARDS[0], 0);
     let open = |path: &Path| make::open_db(path, Options::default()).unwrap();
@@ -156,7 +156,7 @@ fn every_lost_record_is_noticed() {
     let keys: Vec<_> = db.open_tree(&name).unwrap().iter().keys().map(Result::unwrap).collect();
     drop(db);
     for key in keys.iter().step_by(keys.len() / 30) {
-        let bad = Place::new();
+        let bad = StoreDir::new();
         copy(&place.path(), &bad.path());
         let db = open(&bad.path());
         db.open_tree(&name).unwrap().remove(key).unwrap();
@@ -172,7 +172,7 @@ fn every_lost_record_is_noticed() {
 
 #[test]
 fn verify_names_damaged_values_and_changes_nothing() {
-    let place = Place::new();
+    let place = StoreDir::new();
     built(&place);
     let scratch = place.dir.path().join("scratch");
     let (report, _) = crate::verify(&place.path(), &scratch).unwrap();

@@ -50,7 +50,7 @@ fn remove(store: &Sled, keys: std::ops::Range<u64>) {
 }
 
 /// A store of 8 MiB, of which 1 MiB and a little are left. Nothing is swept.
-fn sparse(place: &Place) -> Sled {
+fn sparse(place: &StoreDir) -> Sled {
     let store = place.open();
     add(&store, 0..256);
     sweep_all(&store);
@@ -73,11 +73,11 @@ fn begin_copy(store: &Sled) {
 }
 
 /// Changes with each swap.
-fn inode(place: &Place) -> u64 {
+fn inode(place: &StoreDir) -> u64 {
     fs::metadata(place.path().join("db")).unwrap().ino()
 }
 
-fn names(place: &Place) -> Vec<String> {
+fn names(place: &StoreDir) -> Vec<String> {
     let entries = fs::read_dir(place.dir.path()).unwrap();
     let mut names: Vec<_> =
         entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
@@ -125,7 +125,7 @@ fn copies_change_nothing_that_checkpoints_pins_or_restarts_show() {
 
 #[test]
 fn a_large_deletion_is_copied_away_instead_of_swept() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = sparse(&place);
     store.raise_format(Format::NEWEST).unwrap();
     let format = fs::read(place.path().join("format")).unwrap();
@@ -142,7 +142,7 @@ fn a_large_deletion_is_copied_away_instead_of_swept() {
 
 #[test]
 fn the_copy_follows_checkpoints_on_both_sides_of_its_position() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = sparse(&place);
     begin_copy(&store);
     add(&store, 0..3);
@@ -169,7 +169,7 @@ fn the_copy_follows_checkpoints_on_both_sides_of_its_position() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_store_that_is_being_emptied_leaves_orphans_and_is_copied_once_at_the_end() {
     for parts in [160, test_size::of(640, 16_000)] {
-        let place = Place::new();
+        let place = StoreDir::new();
         let mut store = place.open();
         add(&store, 0..parts);
         sweep_all(&store);
@@ -195,7 +195,7 @@ fn a_store_that_is_being_emptied_leaves_orphans_and_is_copied_once_at_the_end() 
 
 #[test]
 fn without_room_nothing_is_copied_and_the_sweep_frees_space_inside_the_file() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = sparse(&place);
     let short = ShrinkTerms { room_bytes: MIB, is_emptying: true, ..TERMS };
     let state = settle(&store, short);
@@ -212,7 +212,7 @@ fn without_room_nothing_is_copied_and_the_sweep_frees_space_inside_the_file() {
 
 #[test]
 fn a_pin_keeps_the_old_file_and_staged_parts_delay_the_swap() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = sparse(&place);
     begin_copy(&store);
     let pin = store.pin(SHARD).unwrap().unwrap();
@@ -236,7 +236,7 @@ fn a_pin_keeps_the_old_file_and_staged_parts_delay_the_swap() {
 
 #[test]
 fn a_copy_does_not_wait_for_a_snapshot_for_ever() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = sparse(&place);
     begin_copy(&store);
     store.put(SHARD, CheckpointNumber(1_000), &[part("staged", "x")]).unwrap();
@@ -248,7 +248,7 @@ fn a_copy_does_not_wait_for_a_snapshot_for_ever() {
 
 #[test]
 fn an_operators_copies_of_the_store_are_neither_deleted_nor_taken_for_the_store() {
-    let place = Place::new();
+    let place = StoreDir::new();
     drop(place.open());
     let copies = ["store.copy", "store.old"].map(|name| place.dir.path().join(name));
     copies.iter().for_each(|copy| crate::verify::copy_dir(&place.path(), copy).unwrap());
@@ -276,16 +276,16 @@ fn an_operators_copies_of_the_store_are_neither_deleted_nor_taken_for_the_store(
 fn after_a_crash_at_any_point_of_the_swap_readers_and_the_node_find_the_store() {
     // The directories that the old and the new store have after a crash.
     let crashes = [("store", "store.copy"), ("store.old", "store.copy"), ("store.old", "store")];
-    let done = Place::new();
+    let done = StoreDir::new();
     let store = sparse(&done);
     let before = visible(&store);
-    let old = Place::new();
+    let old = StoreDir::new();
     store.file.read().sync().unwrap();
     crate::verify::copy_dir(&done.path(), &old.path()).unwrap();
     settle(&store, TERMS);
     drop(store);
     for (old_name, new_name) in crashes {
-        let place = Place::new();
+        let place = StoreDir::new();
         crate::verify::copy_dir(&old.path(), &place.dir.path().join(old_name)).unwrap();
         crate::verify::copy_dir(&done.path(), &place.dir.path().join(new_name)).unwrap();
         let unused = if old_name == "store" { new_name } else { old_name };
@@ -296,10 +296,10 @@ fn after_a_crash_at_any_point_of_the_swap_readers_and_the_node_find_the_store() 
         }
         let left = names(&place);
 
-        let scratch = Place::new();
+        let scratch = StoreDir::new();
         let (report, _) = crate::verify(&place.path(), &scratch.path()).unwrap();
         assert!(report.is_whole() && report.shards[0].parts_count == 40, "{left:?}: {report}");
-        let scratch = Place::new();
+        let scratch = StoreDir::new();
         assert!(visible(&crate::open_copy(&place.path(), &scratch.path()).unwrap()) == before);
         assert_eq!(names(&place), left);
 
@@ -312,9 +312,9 @@ fn after_a_crash_at_any_point_of_the_swap_readers_and_the_node_find_the_store() 
 
 #[test]
 fn a_store_that_is_linked_from_elsewhere_stays_there() {
-    let elsewhere = Place::new();
+    let elsewhere = StoreDir::new();
     drop(sparse(&elsewhere));
-    let place = Place::new();
+    let place = StoreDir::new();
     std::os::unix::fs::symlink(elsewhere.path(), place.path()).unwrap();
     let store = place.open();
     sweep_all(&store);
@@ -324,7 +324,7 @@ fn a_store_that_is_linked_from_elsewhere_stays_there() {
 
 #[test]
 fn a_copy_never_hides_damage() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = sparse(&place);
     let old = inode(&place);
     let tree = store.reader(SHARD).unwrap().unwrap().tree.clone();
@@ -349,7 +349,7 @@ fn a_copy_never_hides_damage() {
 
 #[test]
 fn a_forgotten_shard_no_longer_counts_and_does_not_come_back_with_a_copy() {
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = sparse(&place);
     begin_copy(&store);
     store.forget(SHARD).unwrap();
@@ -365,7 +365,7 @@ fn a_forgotten_shard_no_longer_counts_and_does_not_come_back_with_a_copy() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn the_file_is_bounded_by_what_lives_however_long_the_churn() {
     const KEPT: u64 = 16;
-    let place = Place::new();
+    let place = StoreDir::new();
     let store = place.open();
     add(&store, 0..KEPT);
     let mut first = 0;

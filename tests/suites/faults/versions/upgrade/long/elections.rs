@@ -1,4 +1,4 @@
-//! Votes that end a lease, between each released program and this one. One node runs the one program and two run the
+//! Votes that end a lease, between the previous release's program and this one. One node runs the one program and two run the
 //! other, so a win of the single node needs a vote of the other program.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use tests::cluster::{Cluster, Options, edit, weir};
 use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
-use super::{FIRST, RELEASES, Release, SECOND, THIRD, restart_as};
+use super::{PREVIOUS, restart_as};
 
 /// An election that takes less than half of this time has not waited for the lease.
 const LEASE: Duration = Duration::from_secs(6);
@@ -88,20 +88,15 @@ fn start_mixed(released: &Path, programs: [&Path; 3]) -> Cluster {
 #[ignore = "only in the long form"]
 fn transfers_and_quick_elections_get_the_votes_of_the_other_program() {
     let new = weir().unwrap();
-    for release in Release::chosen(&RELEASES) {
-        let old = release.program();
-        let assert_wins = |single: &Path, others: &Path| {
-            let mut cluster = start_mixed(&old, [others, others, single]);
-            let name = single.display().to_string();
-            assert_transfer_is_granted(&mut cluster, &name);
-            // Quick elections came with the fourth release.
-            if ![FIRST, SECOND, THIRD].contains(&release) {
-                assert_quick_election_is_granted(&mut cluster, &name);
-            }
-        };
-        std::thread::scope(|scope| {
-            scope.spawn(|| assert_wins(&old, &new));
-            assert_wins(&new, &old);
-        });
-    }
+    let old = PREVIOUS.program();
+    let assert_wins = |single: &Path, others: &Path| {
+        let mut cluster = start_mixed(&old, [others, others, single]);
+        let name = single.display().to_string();
+        assert_transfer_is_granted(&mut cluster, &name);
+        assert_quick_election_is_granted(&mut cluster, &name);
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_wins(&old, &new));
+        assert_wins(&new, &old);
+    });
 }

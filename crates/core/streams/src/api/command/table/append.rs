@@ -10,9 +10,8 @@ use crate::api::request_size::{fields_bytes, producer_bytes};
 
 impl Add {
     pub(super) fn properties(&self) -> Properties<'_> {
-        let feature = if self.last_id.is_some() { Feature::Policies } else { Feature::Streams };
         let visits = self.trim.as_ref().map_or(Visits::Nothing, |it| Visits::Trim(&self.key, it));
-        let row = grows(feature_with(feature, self.producer.as_ref()), One(&self.key))
+        let row = grows(feature_of(&self.producer), One(&self.key))
             .costing(Returns::Little, Adds::Arguments, visits)
             .creating(&self.key)
             .appending(std::slice::from_ref(&self.fields))
@@ -29,7 +28,7 @@ impl Add {
 impl Appends {
     pub(super) fn properties(&self) -> Properties<'_> {
         let has_trims = self.options().iter().any(|it| it.trim.is_some());
-        grows(self.feature(), Many(self.keys()))
+        grows(feature_of(self.options().iter().flat_map(|it| &it.producer)), Many(self.keys()))
             .costing(Returns::Little, Adds::Appends, Visits::JoinedTrims(self))
             .in_role(Role::Append)
             .with_bytes(joined_bytes(self))
@@ -39,7 +38,7 @@ impl Appends {
 
 impl AddAll {
     pub(super) fn properties(&self) -> Properties<'_> {
-        grows(feature_with(Feature::AtomicAppends, self.producer.as_ref()), One(&self.key))
+        grows(feature_of(&self.producer), One(&self.key))
             .costing(Returns::Little, Adds::Arguments, Visits::Nothing)
             .creating(&self.key)
             .appending(&self.entries)
@@ -51,9 +50,8 @@ impl AddAll {
 
 impl AddMulti {
     pub(super) fn properties(&self) -> Properties<'_> {
-        let of_producers = self.appends().filter_map(|it| it.producer.as_ref()?.feature());
         // Memory is checked for each stream separately.
-        grows(of_producers.fold(Feature::MultiAppends, Feature::later), Many(self.keys()))
+        grows(feature_of(self.appends().flat_map(|it| &it.producer)), Many(self.keys()))
             .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
             .in_role(Role::Append)
             .with_list(self)
@@ -67,7 +65,7 @@ fn joined_bytes(appends: &Appends) -> usize {
     appends.encoded().len() + producers.sum::<usize>()
 }
 
-/// The feature that an append needs: `feature`, or the newer one of its producer.
-fn feature_with(feature: Feature, producer: Option<&Producer>) -> Feature {
-    producer.and_then(Producer::feature).unwrap_or(feature)
+/// The feature that appends with these producers need.
+fn feature_of<'a>(producers: impl IntoIterator<Item = &'a Producer>) -> Feature {
+    producers.into_iter().map(Producer::feature).fold(Feature::Released, Feature::later)
 }

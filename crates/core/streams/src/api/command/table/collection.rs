@@ -14,15 +14,15 @@ impl CollectionCommand {
             Self::Change { key, change } => {
                 let adds =
                     if change.adds() { Adds::Elements(key, self) } else { Adds::Removal(self) };
-                changes(change.feature(), One(key))
+                changes(Feature::Released, One(key))
                     .costing(returns, adds, Visits::Nothing)
                     .growing_if(change.adds())
                     .with_list(change)
             }
-            Self::MoveItem(it) => grows(Feature::Lists, Two(&it.source, &it.target))
+            Self::MoveItem(it) => grows(Feature::Released, Two(&it.source, &it.target))
                 .costing(returns, Adds::MovedElements(self), Visits::Nothing)
                 .routed(Routing::KeysTogether),
-            Self::StoreRange(it) => grows(Feature::FifthEdition, Two(&it.target, &it.source))
+            Self::StoreRange(it) => grows(Feature::Released, Two(&it.target, &it.source))
                 .costing(returns, Adds::Elements(&it.target, self), Visits::Nothing)
                 .routed(Routing::KeysTogether)
                 .with_list(&it.range),

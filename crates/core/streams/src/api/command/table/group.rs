@@ -15,10 +15,10 @@ impl GroupCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
             Self::Create { key, group, .. } => {
-                creates(Feature::Streams, key, group).keeping_entries()
+                creates(Feature::Released, key, group).keeping_entries()
             }
             Self::Ensure { key, group, start, policy } => {
-                creates(policy.feature(Feature::Tokens), key, group)
+                creates(policy.feature(Feature::Released), key, group)
                     .reaching(of_new_group(key, policy))
                     .with_policy(policy)
                     .reading(match (start, policy.backlog_max) {
@@ -29,7 +29,7 @@ impl GroupCommand {
                     })
             }
             Self::SetId { key, group, start, .. } => {
-                rebuilds(Feature::Streams, key, group, Adds::Nothing)
+                rebuilds(Feature::Released, key, group, Adds::Nothing)
                     .reading(match start {
                         GroupStart::After(id) => Reads::Seek(group, id),
                         GroupStart::Last => Reads::Nothing,
@@ -38,9 +38,9 @@ impl GroupCommand {
                     .keeping_entries()
             }
             Self::Destroy { key, group } => {
-                rebuilds(Feature::Streams, key, group, Adds::Nothing).keeping_entries()
+                rebuilds(Feature::Released, key, group, Adds::Nothing).keeping_entries()
             }
-            Self::CreateConsumer { key, group, consumer } => grows(Feature::Streams, One(key))
+            Self::CreateConsumer { key, group, consumer } => grows(Feature::Released, One(key))
                 .costing(
                     Returns::Little,
                     Adds::Consumer(Member { key, group, consumer }),
@@ -50,7 +50,7 @@ impl GroupCommand {
                 .with(group)
                 .with(consumer)
                 .keeping_entries(),
-            Self::DeleteConsumer { key, group, consumer } => changes(Feature::Streams, One(key))
+            Self::DeleteConsumer { key, group, consumer } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::OwnKeys)
                 .with(group)
                 .with(consumer)
@@ -59,17 +59,17 @@ impl GroupCommand {
             Self::SetPolicy { key, group, policy } => {
                 let row = match policy {
                     Some(policy) => sets_policy(key, group, PolicyChange::Replace(policy)),
-                    None => rebuilds(Feature::Policies, key, group, Adds::Nothing),
+                    None => rebuilds(Feature::Released, key, group, Adds::Nothing),
                 };
                 row.in_scripts(CallSteps::Blocked { key, group })
             }
             Self::UpdatePolicy { key, group, patch } => {
                 sets_policy(key, group, PolicyChange::Patch(patch))
             }
-            Self::Pause { key, group, .. } => changes(Feature::Controls, One(key))
+            Self::Pause { key, group, .. } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Pause(key), Visits::Nothing)
                 .with(group),
-            Self::Due { key, group, ids } => grows(Feature::Policies, One(key))
+            Self::Due { key, group, ids } => grows(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Upkeep(group, ids.len()), Visits::Nothing)
                 .with(group)
                 .with_ids(ids)
@@ -102,7 +102,7 @@ fn rebuilds<'a>(
 
 fn sets_policy<'a>(key: &'a Bytes, group: &'a Bytes, change: PolicyChange<'a>) -> Properties<'a> {
     let (feature, policy) = match change {
-        PolicyChange::Replace(policy) => (policy.feature(Feature::Policies), policy),
+        PolicyChange::Replace(policy) => (policy.feature(Feature::Released), policy),
         PolicyChange::Patch(patch) => (patch.feature(), patch.values()),
     };
     let row = rebuilds(feature, key, group, Adds::Policy { key, group, change })

@@ -10,37 +10,37 @@ use crate::api::named_keys::Keys::{Many, One, Two};
 impl KeyCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         let row = match self {
-            Self::Delete { keys } => changes(Feature::Streams, Many(keys))
+            Self::Delete { keys } => changes(Feature::Released, Many(keys))
                 .costing(Returns::Little, Adds::Nothing, Visits::OwnKeys)
                 .routed(Routing::ByKey(|keys| Command::Key(Self::Delete { keys })))
                 .working(Work::Keys(keys)),
-            Self::Expire { key, time, .. } => changes(Feature::Streams, One(key)).costing(
+            Self::Expire { key, time, .. } => changes(Feature::Released, One(key)).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::OwnKeysIfPast(time),
             ),
-            Self::Persist { key } => changes(Feature::Streams, One(key))
+            Self::Persist { key } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .keeping_entries(),
-            Self::Rename { key, to, .. } => changes(Feature::Streams, Two(key, to))
+            Self::Rename { key, to, .. } => changes(Feature::Released, Two(key, to))
                 .costing(Returns::WholeKey(key), Adds::Nothing, Visits::Key(to))
                 .in_role(Role::MayAppend)
                 .creating(to)
                 .routed(Routing::KeysTogether),
-            Self::Copy { key, to, .. } => grows(Feature::Streams, Two(key, to))
+            Self::Copy { key, to, .. } => grows(Feature::Released, Two(key, to))
                 .costing(Returns::WholeKey(key), Adds::Copy { key, to }, Visits::OwnKeys)
                 .in_role(Role::MayAppend)
                 .creating(to)
                 .routed(Routing::KeysTogether)
                 .reading(Reads::AllBlocks),
             // Its parts decide what else it needs.
-            Self::Restore { piece, .. } => grows(Feature::Restore, One(&piece.key))
+            Self::Restore { piece, .. } => grows(Feature::Released, One(&piece.key))
                 .costing(Returns::Little, Adds::Piece(piece), Visits::Nothing)
                 .in_role(Role::MayAppend)
                 .creating(&piece.key)
                 .reaching(Reach::Piece(piece))
                 .with_list(piece),
-            Self::Watch { keys } => changes(Feature::Streams, Many(keys)).costing(
+            Self::Watch { keys } => changes(Feature::Released, Many(keys)).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::Nothing,

@@ -12,7 +12,7 @@ use crate::api::named_keys::Keys::One;
 impl ScheduleCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
-            Self::Add(schedule) => grows(schedule.feature(), One(&schedule.key))
+            Self::Add(schedule) => grows(Feature::Released, One(&schedule.key))
                 .costing(Returns::Little, Adds::Scheduled, Visits::Nothing)
                 .in_role(Role::MayAppend)
                 .creating(&schedule.key)
@@ -21,17 +21,14 @@ impl ScheduleCommand {
                 .with_bytes(schedule.when.repeat().map_or(0, |it| it.bytes()))
                 .with_bytes(schedule.fields.encoded_bytes())
                 .in_scripts(CallSteps::Timetable),
-            Self::Remove { key, name } => changes(Feature::Schedules, One(key))
+            Self::Remove { key, name } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Pages(1), Visits::Nothing)
                 .with(name)
                 .in_scripts(CallSteps::Timetable),
-            Self::Due { key, times } => {
-                let feature = if times.is_empty() { Feature::Schedules } else { Feature::Repeats };
-                grows(feature, One(key))
-                    .costing(Returns::Little, Adds::DueEntries, Visits::Nothing)
-                    .with_bytes(times.len() * CRON_BYTES_MAX)
-                    .in_role(Role::MayAppend)
-            }
+            Self::Due { key, times } => grows(Feature::Released, One(key))
+                .costing(Returns::Little, Adds::DueEntries, Visits::Nothing)
+                .with_bytes(times.len() * CRON_BYTES_MAX)
+                .in_role(Role::MayAppend),
         }
     }
 }

@@ -5,37 +5,36 @@ use std::slice;
 use base::Feature;
 use bytes::Bytes;
 
+use crate::api::command::SettlementCommand;
 use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Reach, Role, changes, grows};
-use crate::api::command::{Nack, SettlementCommand};
-use crate::api::delivery::{Action, Token};
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::named_keys::Keys::One;
 
 impl SettlementCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
-            Self::Ack { key, group, ids } => changes(Feature::Streams, One(key))
+            Self::Ack { key, group, ids } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Outcomes(group, ids.len()), Visits::Nothing)
                 .in_role(Role::Acknowledgement)
                 .with(group)
                 .changing(ids)
                 .keeping_entries(),
-            Self::AckDelete { key, group, ids, .. } => changes(Feature::Streams, One(key))
+            Self::AckDelete { key, group, ids, .. } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Outcomes(group, ids.len()), Visits::Nothing)
                 .in_role(Role::Acknowledgement)
                 .with(group)
                 .changing(ids)
                 .reading(Reads::Entries(ids))
                 .deleting(ids),
-            Self::Complete { key, group, id, result } => changes(Feature::Jobs, One(key))
+            Self::Complete { key, group, id, result } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Outcomes(group, 1), Visits::Nothing)
                 .in_role(Role::Acknowledgement)
                 .with(group)
                 .with_bytes(result.value().map_or(0, Bytes::len))
                 .changing(slice::from_ref(id))
                 .keeping_entries(),
-            Self::Cancel { key, group, id, reason } => changes(Feature::Jobs, One(key))
+            Self::Cancel { key, group, id, reason } => changes(Feature::Released, One(key))
                 .costing(Returns::JobState, Adds::Cancelled { key, group }, Visits::Nothing)
                 .with(group)
                 .with(reason)
@@ -47,29 +46,27 @@ impl SettlementCommand {
                 .with_bytes(consumer.as_ref().map_or(0, Bytes::len))
                 .working(Work::InReply)
                 .keeping_entries(),
-            Self::Nack(nack) => changes(of_nack(nack), One(&nack.key))
+            Self::Nack(nack) => changes(Feature::Released, One(&nack.key))
                 .costing(Returns::Little, Adds::Released(nack), Visits::Nothing)
                 .in_role(Role::MayAppend)
                 .with(&nack.group)
                 .with(&nack.reason)
                 .changing(&nack.ids)
                 .reading(Reads::Released(&nack.ids)),
-            Self::Extend { key, group, consumer, ids } => changes(Feature::Extensions, One(key))
+            Self::Extend { key, group, consumer, ids } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Moves(ids.len()), Visits::Nothing)
                 .with(group)
                 .with(consumer)
                 .changing(ids),
-            Self::Settle { key, group, settlements } => {
-                changes(of_settlements(settlements), One(key))
-                    .costing(Returns::Little, Adds::Settled(group, settlements), Visits::Nothing)
-                    .in_role(Role::MayAppend)
-                    .reaching(Reach::Acknowledges(key))
-                    .with(group)
-                    .with_list(settlements)
-                    .reading(Reads::Settled(settlements))
-                    .working(Work::Named(settlements.len()))
-            }
-            Self::Redrive { key, ids, .. } => redrives(Feature::Policies, key, ids.len())
+            Self::Settle { key, group, settlements } => changes(Feature::Released, One(key))
+                .costing(Returns::Little, Adds::Settled(group, settlements), Visits::Nothing)
+                .in_role(Role::MayAppend)
+                .reaching(Reach::Acknowledges(key))
+                .with(group)
+                .with_list(settlements)
+                .reading(Reads::Settled(settlements))
+                .working(Work::Named(settlements.len())),
+            Self::Redrive { key, ids, .. } => redrives(key, ids.len())
                 .reaching(Reach::Origin(None))
                 .with_ids(ids)
                 .reading(Reads::Redriven(key, ids))
@@ -77,7 +74,7 @@ impl SettlementCommand {
                 .working(Work::Named(ids.len())),
             Self::RedriveRange(range) => {
                 let origin = range.origin.as_ref();
-                redrives(Feature::Tokens, &range.key, REDRIVE_ENTRIES_MAX as usize)
+                redrives(&range.key, REDRIVE_ENTRIES_MAX as usize)
                     .reaching(Reach::Origin(origin.map(|(stream, _)| stream)))
                     .with_bytes(origin.map_or(0, |(stream, group)| stream.len() + group.len()))
                     .reading(Reads::RedrivenRange(range))
@@ -87,26 +84,8 @@ impl SettlementCommand {
 }
 
 /// A command that redrives up to `count` dead letters of the stream `key`.
-fn redrives(feature: Feature, key: &Bytes, count: usize) -> Properties<'_> {
-    grows(feature, One(key))
+fn redrives(key: &Bytes, count: usize) -> Properties<'_> {
+    grows(Feature::Released, One(key))
         .costing(Returns::Little, Adds::Redriven(count), Visits::Nothing)
         .in_role(Role::MayAppend)
-}
-
-fn of_nack(nack: &Nack) -> Feature {
-    match nack.delay_ms {
-        _ if !nack.reason.is_empty() => Feature::Reasons,
-        Some(_) => Feature::Policies,
-        None => Feature::Streams,
-    }
-}
-
-fn of_settlements(settlements: &[(Token, Action)]) -> Feature {
-    if settlements.iter().any(|(_, action)| matches!(action, Action::Complete(_))) {
-        Feature::Jobs
-    } else if settlements.iter().any(|(_, action)| action.is_extended()) {
-        Feature::Reasons
-    } else {
-        Feature::Tokens
-    }
 }

@@ -10,23 +10,23 @@ use crate::api::named_keys::Keys;
 impl ShardCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
-            Self::Flush => changes(Feature::Streams, Keys::None)
+            Self::Flush => changes(Feature::Released, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::AllKeys)
                 .routed(Routing::AllShards),
-            Self::ExpireDue => changes(Feature::Streams, Keys::None).costing(
+            Self::ExpireDue => changes(Feature::Released, Keys::None).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::ExpiredKeys,
             ),
-            Self::SetSettings(settings) => changes(settings.feature(), Keys::None).costing(
+            Self::SetSettings(_) => changes(Feature::Released, Keys::None).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::Nothing,
             ),
-            Self::SetDefaults(defaults) => changes(Feature::Defaults, Keys::None)
+            Self::SetDefaults(defaults) => changes(Feature::Released, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .with_list(defaults),
-            Self::WriteOff(all) => changes(Feature::WriteOffs, Keys::None)
+            Self::WriteOff(all) => changes(Feature::Released, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::AllKeys)
                 .with_bytes(size_of_val(&all[..])),
             Self::BlankOpenBlocks(streams) => changes(Feature::Erasure, Keys::None)
@@ -36,12 +36,12 @@ impl ShardCommand {
             Self::ForgetReplies { gone } => changes(Feature::Erasure, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .with_bytes(size_of_val(&gone[..])),
-            Self::LowerClock | Self::ClampTimes => changes(Feature::RulesV13, Keys::None).costing(
+            Self::LowerClock | Self::ClampTimes => changes(Feature::Released, Keys::None).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::Nothing,
             ),
-            Self::Split { .. } => changes(Feature::Splits, Keys::None).costing(
+            Self::Split { .. } => changes(Feature::Released, Keys::None).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::Nothing,

@@ -12,32 +12,32 @@ use crate::api::named_keys::Keys::One;
 impl StreamCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
-            Self::Configure { key, retention: None, .. } => changes(Feature::Streams, One(key))
+            Self::Configure { key, retention: None, .. } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing),
-            Self::Configure { key, retention: Some(_), .. } => changes(Feature::Policies, One(key))
+            Self::Configure { key, retention: Some(_), .. } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Retention(key), Visits::Nothing),
-            Self::Trim { key, trim } => changes(Feature::Streams, One(key))
+            Self::Trim { key, trim } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Trim(key, trim))
                 .trimming(key, trim, Reads::Trim(trim)),
-            Self::DeleteEntries { key, ids, .. } => changes(Feature::Streams, One(key))
+            Self::DeleteEntries { key, ids, .. } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .changing(ids)
                 .deleting(ids)
                 .reading(Reads::Entries(ids)),
-            Self::SetId { key, .. } => changes(Feature::Streams, One(key)).costing(
+            Self::SetId { key, .. } => changes(Feature::Released, One(key)).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::OwnKeys,
             ),
-            Self::Retain { key, retention, from } => changes(Feature::Policies, One(key))
+            Self::Retain { key, retention, from } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .reading(Reads::Retained(retention, from)),
-            Self::DeleteIdle { key } => changes(Feature::Defaults, One(key)).costing(
+            Self::DeleteIdle { key } => changes(Feature::Released, One(key)).costing(
                 Returns::Little,
                 Adds::Nothing,
                 Visits::Nothing,
             ),
-            Self::ExpireOutcomes { key } => changes(Feature::Jobs, One(key))
+            Self::ExpireOutcomes { key } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Pages(EXPIRED_OUTCOMES_MAX), Visits::Nothing)
                 .working(Work::InReply),
             Self::Erase(Erasure { key, of, ids, from_group }) => {
@@ -49,7 +49,7 @@ impl StreamCommand {
                     .deleting(entries)
                     .reading(Reads::Entries(entries))
             }
-            Self::ExpireIds { key } => changes(Feature::RulesV15, One(key))
+            Self::ExpireIds { key } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .working(Work::InReply),
         }

@@ -1,7 +1,7 @@
-//! The part of an entry's page that shows its state in each group, as XGROUP STATE has it. Before format 17 the state is
+//! The part of an entry's page that shows its state in each group, as XGROUP STATE has it. For a user who may not ask for it, the state is
 //! inferred from other queries.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use maud::{Markup, html};
 use port_common::failure::CallFailure;
@@ -16,7 +16,7 @@ use streams::{DeadLetterMetadata, Texts};
 
 use super::Subject;
 use crate::console::pages::group::lag;
-use crate::console::pages::holds::{self, Blocked};
+use crate::console::pages::holds;
 use crate::console::scan::scan;
 use crate::console::view::link::Link;
 use crate::console::view::routes::Action;
@@ -25,9 +25,6 @@ use crate::console::view::{fields, form, parts, sentences, units};
 
 /// The most groups for which the page shows the entry's state. Each may take a search of its dead letters.
 const GROUPS_MAX: u64 = 10;
-
-/// The most blocking keys that the page requests from a group, to look for the entry's ordering key among them.
-const BLOCKING_KEYS_MAX: u64 = 100;
 
 const GROUP_COLUMNS: [Column; 2] = [Column::text("Group"), Column::text("The entry")];
 
@@ -67,9 +64,9 @@ impl Subject<'_> {
         })
     }
 
-    /// `None` if the cluster's format or the visitor's permissions don't allow the query.
+    /// `None` if the visitor's permissions don't allow the query.
     async fn state_in(&self, group: &Bytes) -> Result<Option<JobState>, CallFailure> {
-        if !self.visit.has(Feature::Jobs) || !self.may(Operation::GetJobs) {
+        if !self.may(Operation::GetJobs) {
             return Ok(None);
         }
         let backend = self.visit.client.doing(Operation::GetJobs)?;
@@ -188,39 +185,26 @@ impl Subject<'_> {
         if self.id > group.info.last_delivered_id {
             return Ok(not_delivered(group, &holds));
         }
-        let may_be_blocked = match self.blocked_in(group).await? {
-            Blocked::InLine => return Ok(in_line(&holds)),
-            Blocked::Behind(pending) => return Ok(blocked(&self.key, pending)),
-            Blocked::Perhaps => true,
-            Blocked::No => false,
-        };
-        let others = if may_be_blocked { "acknowledged, blocked" } else { "acknowledged" };
-        self.dead_or(group, others, done(may_be_blocked)).await
+        match self.blocked_in(group, &holds).await? {
+            Some(blocked) => Ok(blocked),
+            None => self.dead_or(group, "acknowledged", done()).await,
+        }
     }
 
-    async fn blocked_in(&self, group: &GroupStatus) -> Result<Blocked, CallFailure> {
-        if self.visit.has(Feature::Quotas) {
-            let query = Query::Blocker {
-                key: self.key.clone(),
-                group: group.info.name.clone(),
-                id: self.id,
-            };
-            return Ok(
-                match self.visit.client.doing(Operation::ListPending)?.read(query).await? {
-                    Reply::Ids(pending) => {
-                        pending.first().map_or(Blocked::InLine, |id| Blocked::Behind(*id))
-                    }
-                    _ => Blocked::No,
-                },
-            );
-        }
-        // Older programs list only the keys that block most.
-        let holds = holds::read(self.visit, &self.key, &group.info.name, BLOCKING_KEYS_MAX).await?;
-        Ok(match holds::order_field(group).zip(self.entry.as_ref()) {
-            Some((field, entry)) => holds::blocked(&holds, field, self.id, entry),
-            None if holds.blocked_count == 0 => Blocked::No,
-            None => Blocked::Perhaps,
-        })
+    /// Says why the entry is blocked in a group, if it is.
+    async fn blocked_in(
+        &self,
+        group: &GroupStatus,
+        holds: &Holds,
+    ) -> Result<Option<Markup>, CallFailure> {
+        let query =
+            Query::Blocker { key: self.key.clone(), group: group.info.name.clone(), id: self.id };
+        let Reply::Ids(pending) =
+            self.visit.client.doing(Operation::ListPending)?.read(query).await?
+        else {
+            return Ok(None);
+        };
+        Ok(Some(pending.first().map_or_else(|| in_line(holds), |id| blocked(&self.key, *id))))
     }
 
     /// Says that the entry is dead if it has a dead letter, and `otherwise` if it has none. `others` names what else may
@@ -303,9 +287,6 @@ fn open_letter(letter: &Link) -> Markup {
 }
 
 /// Renders the state of an entry that the group has read past, and that is neither pending nor a dead letter.
-fn done(may_be_blocked: bool) -> Markup {
-    if may_be_blocked {
-        return html! { "It is not pending: acknowledged, or blocked behind an entry of its key." };
-    }
+fn done() -> Markup {
     html! { span.tag.good { "done" } " It was acknowledged, or the group has skipped it." }
 }

@@ -1,0 +1,54 @@
+//! Refuses a cluster that is too old for a request, before the request is sent. Older nodes would ignore its newer fields.
+
+use std::sync::atomic::Ordering;
+
+use tonic::Status;
+
+use crate::error::Effect;
+use crate::{Client, Detail, Error};
+
+/// The format of the previous release, 0.8.0, which every request on streams and groups needs.
+const OLDEST: u32 = 17;
+
+/// The format with erasures, and with groups that opt out of the protection of their jobs.
+pub(crate) const NEWEST: u32 = 18;
+
+impl Client {
+    /// Fails unless this client works with the cluster. Only the first calls ask a node.
+    pub(crate) async fn check_cluster(&self) -> Result<(), Error> {
+        self.require_format(OLDEST).await
+    }
+
+    /// Fails unless the cluster uses at least this format.
+    pub(crate) async fn require_format(&self, needed: u32) -> Result<(), Error> {
+        if self.0.format.load(Ordering::Relaxed) >= needed {
+            return Ok(());
+        }
+        let attempt = async |node| {
+            let status = self.brief_status_of(node).await?;
+            // A node that is starting may not know the format yet.
+            if status.get_ref().ready || status.get_ref().format >= needed {
+                Ok(status)
+            } else {
+                Err(Status::unavailable("the node is not ready"))
+            }
+        };
+        let used = self
+            .0
+            .gates
+            .reads
+            .in_turn(self.0.timeout, |_| self.call(Effect::Read, attempt))
+            .await?
+            .format
+            .max(1);
+        self.0.format.fetch_max(used, Ordering::Relaxed);
+        if used >= needed {
+            return Ok(());
+        }
+        let message = format!(
+            "the cluster's format is {used}, and this needs {needed}: upgrade all nodes, then run \
+             `weir upgrade finish`"
+        );
+        Err(Error::Refused(Detail::because("FORMAT_TOO_OLD", message)))
+    }
+}
