@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;

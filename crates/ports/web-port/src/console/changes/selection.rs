@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use base::EntryId;
 use bytes::Bytes;
-use futures::StreamExt;
 use port_common::backend::Backend;
 use port_common::failure::{CallFailure, if_found};
 use port_common::rights::Operation;

@@ -1,7 +1,7 @@
 //! The list of the consumer groups of all streams, ordered by stream and then by group.
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use maud::{Markup, html};
 use port_common::dead_letters::Counting;
 use port_common::failure::{CallFailure, if_found};
