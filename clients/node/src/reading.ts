@@ -1,9 +1,8 @@
 // Reading and following a stream.
 
 import { types } from "node:util";
-import { status } from "@grpc/grpc-js";
 import { bytesOf, Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from "./entry";
-import { PositionLost, Trimmed, WeirError } from "./errors";
+import { PositionLost, Trimmed } from "./errors";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { RangeResponse__Output } from "./generated/weir/v1/RangeResponse";
 import type { TailResponse__Output } from "./generated/weir/v1/TailResponse";
