@@ -16,7 +16,7 @@ use crate::answer::{Outcome, ProposeError};
 /// What a blocked client waits for.
 #[derive(Clone, Debug)]
 pub struct Wait {
-    /// A [`Query::Read`] whose places are ids, or a [`Query::WouldDeliver`].
+    /// A [`Query::Read`] whose places are ids, a [`Query::WouldDeliver`], or a [`Query::Jobs`].
     pub query: Query,
     /// The standing read: the read that the client would send when it is woken, and that the leader
     /// may propose on its behalf instead. `None` if the client only wants a hint.
@@ -57,10 +57,11 @@ impl Wait {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Wake {
     /// The read is worth repeating, but another client may be faster. A wait with a standing read may
-    /// also end with a hint; the standing read has then taken no entries.
+    /// also end with a hint; the standing read has then taken no entries. A wait for jobs gets a hint
+    /// as soon as this node lacks a replica that keeps up, and must then poll.
     Hint,
     /// This node's replica has entries for a read without a group, or has removed a stream and the wait has
-    /// [`Wait::wakes_at_removal`]. The replica can [continue](crate::Shards::continue_read) the read.
+    /// [`Wait::wakes_at_removal`], or an awaited job has probably ended. The replica can [continue](crate::Shards::continue_read) the read.
     Applied,
     /// The outcome of the standing read. Any wait ends with an error here if the node sheds its shard, and a
     /// wait for a delivery if the cluster is fenced.

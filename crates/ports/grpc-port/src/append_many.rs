@@ -130,7 +130,7 @@ async fn read(
         let message = match next {
             Ok(Some(message)) => message,
             Ok(None) => return,
-            Err(status) => break tonic_errors::translated(&status).map_or(status, Status::from),
+            Err(status) => break tonic_errors::of_request_stream(status),
         };
         if message.appends.len() > APPENDS_MAX {
             let message = format!("a message may have at most {APPENDS_MAX} appends");

@@ -47,6 +47,12 @@ pub(super) async fn admit(
     }
 }
 
+/// The caller that [`admit`] has attached to a call.
+pub(super) fn caller_of<T>(request: &tonic::Request<T>) -> Arc<Caller> {
+    let caller = request.extensions().get().cloned();
+    caller.expect("every call is authenticated before it reaches a service")
+}
+
 /// Authenticates the caller, and creates its permit for `operation`. A call without an operation is checked
 /// against the last known users, so that Status can say why a node is cut off.
 fn permit(

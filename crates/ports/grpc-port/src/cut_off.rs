@@ -101,7 +101,7 @@ pub(super) async fn send_away(
     response.map(|body| Body::new(http_body_util::BodyExt::map_frame(body, check)))
 }
 
-/// Runs a call. A `Tail`, `Fetch` or `Consume` call ends with an error when this node next loses contact with
+/// Runs a call. One that waits for entries or stays open for more ends with an error when this node next loses contact with
 /// the majority.
 async fn end_at_loss(cut_off: &CutOff, request: Request, next: Next) -> Response {
     let method = Method::of(&request);

@@ -73,7 +73,8 @@ fn check(
     if text(v1::CLUSTER).is_some() {
         return Ok(());
     }
-    let is_for_data = matches!(service, Service::Streams | Service::Groups | Service::Reads);
+    let is_for_data =
+        matches!(service, Service::Streams | Service::Groups | Service::Reads | Service::Calls);
     if let Some(successor) = lineage.successor().filter(|_| is_for_data) {
         let message = ProposeError::Fenced(Arc::new(successor.clone())).to_string();
         let failure = CallFailure::refused(Code::Unavailable, FENCED, message);

@@ -21,6 +21,7 @@ use port_common::dead_letters::DeadLetterCounts;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use port_common::shards::PortShards;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use weir_proto::v1;
@@ -93,6 +94,29 @@ impl GroupsService {
         let v1::GetJobsRequest { stream, stream_bytes, group, group_bytes, ids } = request;
         let group = messages::call(backend, (stream, stream_bytes), (group, group_bytes), None)?;
         jobs::get(group, ids).await
+    }
+
+    /// `CancelJob`, for a call of its own or one of `CallMany`.
+    pub(super) async fn cancel(
+        backend: Backend,
+        request: v1::CancelJobRequest,
+        deadline: Option<Deadline>,
+    ) -> Result<v1::Job, CallFailure> {
+        let v1::CancelJobRequest { stream, stream_bytes, group, group_bytes, id, reason } = request;
+        let group =
+            messages::call(backend, (stream, stream_bytes), (group, group_bytes), deadline)?;
+        jobs::cancel(group, id, &reason).await
+    }
+
+    /// One wait of `WaitForJobs`.
+    pub(super) async fn watch_job(
+        backend: Backend,
+        wait: v1::JobWait,
+        reads: Arc<Semaphore>,
+    ) -> Result<v1::Job, CallFailure> {
+        let v1::JobWait { stream, stream_bytes, group, group_bytes, id, .. } = wait;
+        let group = messages::call(backend, (stream, stream_bytes), (group, group_bytes), None)?;
+        jobs::watch(group, id, &reads).await
     }
 
     /// `Consume`, for requests from any source.
@@ -236,8 +260,9 @@ impl Groups for GroupsService {
     }
 
     async fn cancel_job(&self, request: Request<v1::CancelJobRequest>) -> Answer<v1::Job> {
-        let (group, request) = open!(self, request);
-        Ok(Response::new(jobs::cancel(group, request).await?))
+        let backend = self.backend.of(&request);
+        let deadline = Deadline::of(&request);
+        Ok(Response::new(Self::cancel(backend, request.into_inner(), deadline).await?))
     }
 
     type ConsumeStream = Responses<v1::ConsumeResponse>;
@@ -246,10 +271,9 @@ impl Groups for GroupsService {
         &self,
         requests: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Answer<Self::ConsumeStream> {
-        let translate = |status| tonic_errors::translated(&status).map_or(status, Status::from);
         let service = Self { backend: self.backend.of(&requests), ..self.clone() };
         let slot = BodySlot::of(&requests);
-        let requests = requests.into_inner().map_err(translate).boxed();
+        let requests = requests.into_inner().map_err(tonic_errors::of_request_stream).boxed();
         Ok(respond(slot, service.consume_from(requests).await?))
     }
 }

@@ -16,8 +16,8 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use super::limits::HEALTH_INTERVAL;
 
 /// The services that a health check may name; the empty name is the whole node.
-const SERVICES: [&str; 5] =
-    ["", "weir.v1.Streams", "weir.v1.Groups", "weir.v1.Reads", "weir.v1.Cluster"];
+const SERVICES: [&str; 6] =
+    ["", "weir.v1.Streams", "weir.v1.Groups", "weir.v1.Reads", "weir.v1.Calls", "weir.v1.Cluster"];
 
 /// The largest request, which only has a service name. It is small because unauthenticated clients
 /// may send requests and incomplete ones use memory.

@@ -17,6 +17,15 @@ pub(super) fn of_shards(shards: &PortShards, named: BTreeSet<ShardId>) -> Vec<v1
     named.into_iter().filter_map(|shard| of_shard(shards, shard)).collect()
 }
 
+/// The known leaders of the shards that own these slots now.
+pub(super) fn of_slots(
+    shards: &PortShards,
+    slots: impl IntoIterator<Item = SlotId>,
+) -> Vec<v1::Leader> {
+    let map = shards.map();
+    of_shards(shards, slots.into_iter().map(|slot| map.shard_of_slot(slot)).collect())
+}
+
 /// The leader of the shard that owns a slot now.
 pub(super) fn of_slot(shards: &PortShards, slot: SlotId) -> Option<v1::Leader> {
     of_shard(shards, shards.map().shard_of_slot(slot))

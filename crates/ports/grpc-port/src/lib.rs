@@ -10,6 +10,7 @@ mod archive;
 mod auth;
 mod authority;
 mod backup;
+mod calls;
 mod clock;
 mod cluster;
 mod convert;
@@ -61,6 +62,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use weir_proto::v1;
 
+use calls::CallsService;
 use cluster::ClusterService;
 use cut_off::CutOff;
 pub use groups::GroupsService;
@@ -116,12 +118,17 @@ fn routes(
 ) -> Result<Routes, Error> {
     let message_bytes_max = options.entry_bytes_max + limits::MESSAGE_ROOM_BYTES;
     let streams = StreamsService::new(Arc::clone(&shards), options, stopping.clone());
+    let groups =
+        GroupsService::new(Arc::clone(&shards), stopping.clone()).accepting(message_bytes_max);
+    let reads = ReadsService::new(groups.clone());
+    let calls = CallsService { streams: streams.clone(), reads: reads.clone() };
+    let calls = v1::calls_server::CallsServer::new(calls)
+        .max_decoding_message_size(message_bytes_max)
+        .max_encoding_message_size(usize::MAX);
     let streams = v1::streams_server::StreamsServer::new(streams)
         .max_decoding_message_size(message_bytes_max)
         .max_encoding_message_size(usize::MAX);
-    let groups =
-        GroupsService::new(Arc::clone(&shards), stopping.clone()).accepting(message_bytes_max);
-    let reads = v1::reads_server::ReadsServer::new(ReadsService::new(groups.clone()))
+    let reads = v1::reads_server::ReadsServer::new(reads)
         .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES)
         .max_encoding_message_size(usize::MAX);
     let groups = v1::groups_server::GroupsServer::new(groups)
@@ -136,6 +143,7 @@ fn routes(
     let routes = Routes::new(streams)
         .add_service(groups)
         .add_service(reads)
+        .add_service(calls)
         .add_service(cluster)
         .add_service(reflection()?.build_v1()?)
         .add_service(reflection()?.build_v1alpha()?)

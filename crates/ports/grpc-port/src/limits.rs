@@ -32,12 +32,21 @@ pub const WAITING_MESSAGES_MAX: usize = 1024;
 /// hundreds in memory.
 pub const APPENDS_MAX: usize = 65_536;
 
-/// The most reads in a `ReadMany`. They run at once, as that many calls of one connection would.
+/// The most reads in a `ReadMany` or a batch of `CallMany`, and the most under way for a `WaitForJobs`. They run at once, as that many calls of one connection would.
 pub const READS_MAX: usize = 1000;
 
 /// A `ReadMany` takes no more results once it has this many bytes. With one more entry of the default size limit, the
 /// response stays below [`CLIENT_MESSAGE_BYTES`].
 pub const READ_RESULTS_BYTES: usize = 2 << 20;
+
+/// The most writes in a batch of `CallMany`.
+pub const WRITES_MAX: usize = 1000;
+
+/// The most unanswered batches of a `CallMany`. At the limit the node stops reading the call. The libraries send up to 12.
+pub const BATCHES_MAX: usize = 16;
+
+/// The memory of a wait of `WaitForJobs` in addition to its names: its future, and its entries in the replica's indexes.
+pub const JOB_WAIT_ROOM_BYTES: usize = 2 << 10;
 
 /// The memory of an unanswered append in addition to its own bytes: the command, the pending reply
 /// and the result.

@@ -8,7 +8,7 @@ use port_common::failure::Effect;
 use port_common::rights::Operation;
 
 use Needs::{Login, Nothing, Permission};
-use Service::{Cluster, Groups, Health, Other, Reads, Streams};
+use Service::{Calls, Cluster, Groups, Health, Other, Reads, Streams};
 use WhenCutOff::{Ends, SendsAway, Stays};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +16,7 @@ pub(super) enum Service {
     Streams,
     Groups,
     Reads,
+    Calls,
     Cluster,
     Health,
     /// Reflection, or a service that doesn't exist.
@@ -28,6 +29,7 @@ impl Service {
             Streams => "weir.v1.Streams",
             Groups => "weir.v1.Groups",
             Reads => "weir.v1.Reads",
+            Calls => "weir.v1.Calls",
             Cluster => "weir.v1.Cluster",
             Health => "grpc.health.v1.Health",
             Other => "",
@@ -111,8 +113,10 @@ pub(super) const METHODS: &[Method] = &[
     reads(Groups, "GetJobs", Permission(Operation::GetJobs)),
     reads(Groups, "WaitForJob", Permission(Operation::GetJobs)).waiting(),
     writes(Groups, "CancelJob", Permission(Operation::CancelJob)),
-    // Each of its reads gets a permit of its own.
+    // Each read or write of these two gets a permit of its own.
     reads(Reads, "ReadMany", Login),
+    writes(Calls, "CallMany", Login).waiting().when_cut_off(Ends),
+    reads(Calls, "WaitForJobs", Permission(Operation::GetJobs)).waiting().when_cut_off(Ends),
     reads(Cluster, "Status", Login).when_cut_off(Stays),
     reads(Cluster, "Diagnose", Login).when_cut_off(Stays),
     reads(Cluster, "DiagnosePeers", Permission(Operation::Monitor)),
@@ -234,13 +238,13 @@ mod tests {
     }
 
     #[test]
-    fn every_method_but_four_and_health_needs_the_permission_for_a_command() {
+    fn every_method_but_five_and_health_needs_the_permission_for_a_command() {
         let is_open = |method: &&Method| match method.needs {
             Permission(operation) => operation.command().name.is_empty(),
             Login => true,
             Nothing => method.service != Health,
         };
         let open = Vec::from_iter(METHODS.iter().filter(is_open).map(|it| it.name));
-        assert_eq!(open, ["IssueToken", "ReadMany", "Status", "Diagnose"]);
+        assert_eq!(open, ["IssueToken", "ReadMany", "CallMany", "Status", "Diagnose"]);
     }
 }

@@ -7,10 +7,8 @@ use base::SlotId;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use port_common::access::caller::Caller;
-use port_common::backend::Backend;
 use port_common::deadline::Deadline;
 use port_common::failure::{CallFailure, Effect};
-use port_common::permit::Permit;
 use port_common::rights::Operation;
 use tokio::time::sleep_until;
 use tonic::{Request, Response, Status};
@@ -19,11 +17,13 @@ use weir_proto::v1::read::Read;
 use weir_proto::v1::read_result::Result as Outcome;
 use weir_proto::v1::reads_server::Reads;
 
+use super::auth::caller_of;
 use super::groups::GroupsService;
 use super::limits::{READ_RESULTS_BYTES, READS_MAX};
 use super::{leaders, range, streams, tonic_errors};
 
 /// The implementation of `weir.v1.Reads`. The gRPC server calls it, and the simulation calls it directly.
+#[derive(Clone)]
 pub struct ReadsService {
     groups: GroupsService,
 }
@@ -35,13 +35,11 @@ impl Reads for ReadsService {
         request: Request<v1::ReadManyRequest>,
     ) -> Result<Response<v1::ReadManyResponse>, Status> {
         let deadline = Deadline::of(&request);
-        let caller = request.extensions().get::<Arc<Caller>>().cloned();
-        let caller = caller.expect("every call is authenticated before it reaches a service");
-        let reads = checked(request.into_inner())?;
-        let map = self.groups.backend.shards.map();
-        let shards = reads.iter().map(|it| map.shard_of_slot(slot_of(it))).collect();
+        let caller = caller_of(&request);
+        let reads = checked(request.into_inner().reads)?;
+        let slots = Vec::from_iter(reads.iter().map(slot_of));
         let results = self.results(&caller, reads, deadline).await;
-        let leaders = leaders::of_shards(&self.groups.backend.shards, shards);
+        let leaders = leaders::of_slots(&self.groups.backend.shards, slots);
         Ok(Response::new(v1::ReadManyResponse { results, leaders }))
     }
 }
@@ -53,7 +51,7 @@ impl ReadsService {
     }
 
     /// Takes outcomes as they come, until all reads have one, the response is full, or the deadline is near.
-    async fn results(
+    pub(super) async fn results(
         &self,
         caller: &Arc<Caller>,
         reads: Vec<Read>,
@@ -85,10 +83,7 @@ impl ReadsService {
     }
 
     async fn run(&self, caller: &Arc<Caller>, read: Read) -> Result<Outcome, CallFailure> {
-        let backend = |operation| {
-            let permit = Permit::new(Arc::clone(caller), operation)?;
-            Ok::<_, CallFailure>(Backend { permit, ..self.groups.backend.clone() })
-        };
+        let backend = |operation| self.groups.backend.permitting(caller, operation);
         Ok(match read {
             Read::LastEntry(it) => {
                 Outcome::LastEntry(range::last(&backend(Operation::Range)?, it).await?)
@@ -109,16 +104,16 @@ impl ReadsService {
     }
 }
 
-fn checked(request: v1::ReadManyRequest) -> Result<Vec<Read>, CallFailure> {
-    if request.reads.len() > READS_MAX {
+pub(super) fn checked(reads: Vec<v1::Read>) -> Result<Vec<Read>, CallFailure> {
+    if reads.len() > READS_MAX {
         let message = format!("a request may have at most {READS_MAX} reads");
         return Err(CallFailure::invalid("TOO_MANY_READS", message));
     }
-    let reads: Option<_> = request.reads.into_iter().map(|it| it.read).collect();
+    let reads: Option<_> = reads.into_iter().map(|it| it.read).collect();
     reads.ok_or_else(|| CallFailure::invalid("NO_READ", "a read is empty, or of an unknown kind"))
 }
 
-fn slot_of(read: &Read) -> SlotId {
+pub(super) fn slot_of(read: &Read) -> SlotId {
     match read {
         Read::LastEntry(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
         Read::Describe(it) => leaders::slot_of_either(&it.stream_text, &it.stream),

@@ -2,6 +2,7 @@
 
 mod append_all;
 mod authority;
+mod calls;
 mod cluster_rig;
 mod codes;
 mod controls;

@@ -55,8 +55,13 @@ pub(super) async fn translate(
     translated
 }
 
+/// The status that ends a call whose next request could not be read.
+pub(super) fn of_request_stream(status: Status) -> Status {
+    translated(&status).map_or(status, Status::from)
+}
+
 /// Weir's error for a status made by tonic; `None` if the status stays as it is.
-pub(super) fn translated(status: &Status) -> Option<CallFailure> {
+fn translated(status: &Status) -> Option<CallFailure> {
     if !status.details().is_empty() {
         return None;
     }
@@ -97,7 +102,7 @@ fn no_such_method(path: &str) -> CallFailure {
         ) => "consumer groups are in the service weir.v1.Groups",
         _ if !methods.is_empty() => &format!("the service has {}", methods.join(", ")),
         _ => {
-            "there are weir.v1.Streams, weir.v1.Groups, weir.v1.Reads, weir.v1.Cluster, health and reflection"
+            "there are weir.v1.Streams, weir.v1.Groups, weir.v1.Reads, weir.v1.Calls, weir.v1.Cluster, health and reflection"
         }
     };
     let version = env!("CARGO_PKG_VERSION");

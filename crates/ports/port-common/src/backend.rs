@@ -18,7 +18,8 @@ use super::deadline::{Deadline, reply_before};
 use super::failure::{CallFailure, Effect, LazyStatus, propose_failure, refusal_failure};
 use super::limits::RECHECK_INTERVAL;
 use super::permit::Permit;
-use super::rights::Step;
+use super::rights::{Operation, Step};
+use crate::access::caller::Caller;
 use crate::shards::{Barrier, PortShards};
 
 /// The result of a query or command: the shard's reply, or the call's error. A refusal counts as an
@@ -36,6 +37,15 @@ pub struct Backend {
 impl Backend {
     pub fn new(shards: Arc<PortShards>, stopping: CancellationToken) -> Self {
         Self { shards, stopping, permit: Permit::unrestricted() }
+    }
+
+    /// The backend for one of the operations that share a call. Fails if the caller may not use it on any key.
+    pub fn permitting(
+        &self,
+        caller: &Arc<Caller>,
+        operation: Operation,
+    ) -> Result<Self, CallFailure> {
+        Ok(Self { permit: Permit::new(Arc::clone(caller), operation)?, ..self.clone() })
     }
 
     #[cfg(test)]

@@ -48,8 +48,11 @@ pub const ATOMIC_BYTES_ROOM: usize = 16 << 20;
 /// clients accept by default.
 pub const DELIVERIES_BYTES_MAX: u64 = 1 << 20;
 
-/// How long a wait for a job's end pauses between two reads: a quarter of the time that it has lasted, within these
-/// bounds.
+/// After how long a wait for a job's end reads the job although nothing has woken it. A wake-up is only a hint.
+pub const JOB_READ_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// How long a wait for a job's end pauses between two reads, at a node without a replica that keeps up: a quarter of the
+/// time that it has lasted, within these bounds.
 pub const JOB_READ_PAUSE: RangeInclusive<Duration> =
     Duration::from_millis(2)..=Duration::from_millis(250);
 

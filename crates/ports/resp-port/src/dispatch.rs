@@ -11,6 +11,7 @@ use std::task::{Context, Poll, ready};
 
 use base::ShardId;
 use bytes::Bytes;
+use port_common::group::job_watch::JobWatch;
 use port_common::shards::{Barrier, PortShards};
 use shard_api::{Outcome, Pending, Pipeline, ReplyKind};
 use streams::Routing;
@@ -254,11 +255,8 @@ impl PendingAnswer {
         query: Query,
         deadline: Option<Instant>,
     ) -> Self {
-        let shards = Arc::clone(shards);
-        let ask = move |query: Query| {
-            shards.read_reserving(shard_of(&shards, query.keys()), query, ReplyKind::Whole)
-        };
-        Self::JobEnd(Box::new(JobWait::start(query, ask, deadline)))
+        let watch = JobWatch { shards: Arc::clone(shards), query };
+        Self::JobEnd(Box::new(JobWait::start(watch, deadline)))
     }
 
     /// WAIT: answers how many followers have synced every write that the shards in `written` have

@@ -44,3481 +44,6 @@ pub struct Leader {
     #[prost(uint64, tag = "3")]
     pub node_id: u64,
 }
-/// The request of `Status`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StatusRequest {}
-/// The response of `Status`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StatusResponse {
-    /// 32 hexadecimal digits.
-    #[prost(string, tag = "1")]
-    pub cluster_id: ::prost::alloc::string::String,
-    /// The answering node.
-    #[prost(uint64, tag = "2")]
-    pub node_id: u64,
-    /// Whether every local shard has a leader, this node's replicas are caught up, and the node
-    /// reaches a majority of the nodes.
-    #[prost(bool, tag = "3")]
-    pub ready: bool,
-    /// All nodes of the cluster, this one included. Replaced nodes are left out.
-    #[prost(message, repeated, tag = "4")]
-    pub nodes: ::prost::alloc::vec::Vec<Node>,
-    /// The shards of which this node has a replica.
-    #[prost(message, repeated, tag = "5")]
-    pub shards: ::prost::alloc::vec::Vec<Shard>,
-    /// The id of the next node to join.
-    #[prost(uint64, tag = "6")]
-    pub node_id_next: u64,
-    /// The node's software version, `major.minor.patch`.
-    #[prost(string, tag = "7")]
-    pub version: ::prost::alloc::string::String,
-    /// The format that the cluster uses.
-    #[prost(uint32, tag = "8")]
-    pub format: u32,
-    /// The newest format that this node's version knows.
-    #[prost(uint32, tag = "9")]
-    pub format_known: u32,
-    /// The nodes that this node must reach before shards can have leaders, as text: `nodes 2, 3`.
-    /// Unset if it reaches enough.
-    #[prost(string, optional, tag = "10")]
-    pub waits_for: ::core::option::Option<::prost::alloc::string::String>,
-    /// Where every shard is; `shards` has only this node's replicas. If it is empty,
-    /// every node has every shard.
-    #[prost(message, repeated, tag = "11")]
-    pub placements: ::prost::alloc::vec::Vec<Placement>,
-    /// Whether each node is joining, active or leaving.
-    #[prost(message, repeated, tag = "12")]
-    pub node_states: ::prost::alloc::vec::Vec<NodeState>,
-    /// The replicas that each shard gets if there are enough nodes.
-    #[prost(uint32, tag = "13")]
-    pub replicas: u32,
-    /// The slots of every shard, ordered by shard. Empty from nodes that cannot split shards, and
-    /// until the node knows the cluster.
-    #[prost(message, repeated, tag = "14")]
-    pub slots: ::prost::alloc::vec::Vec<ShardSlots>,
-    /// Unset if no split is under way.
-    #[prost(message, optional, tag = "15")]
-    pub split: ::core::option::Option<Split>,
-    /// The standbys that have joined.
-    #[prost(message, repeated, tag = "16")]
-    pub standbys: ::prost::alloc::vec::Vec<Standby>,
-    /// The zone whose nodes lead while they can. Unset if none is preferred.
-    #[prost(string, optional, tag = "17")]
-    pub leader_zone: ::core::option::Option<::prost::alloc::string::String>,
-    /// The id of the cluster that has replaced this one. While it is set, this cluster accepts no writes.
-    #[prost(string, optional, tag = "18")]
-    pub successor_cluster_id: ::core::option::Option<::prost::alloc::string::String>,
-    /// The former clusters that this one has replaced and fenced.
-    #[prost(string, repeated, tag = "19")]
-    pub fenced_cluster_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// The request of `LiftFence`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LiftFenceRequest {}
-/// The response of `LiftFence`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LiftFenceResponse {
-    /// The cluster that had replaced this one. Unset if the node was not fenced.
-    #[prost(string, optional, tag = "1")]
-    pub successor_cluster_id: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// The request of `DiagnosePeers`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DiagnosePeersRequest {}
-/// The response of `DiagnosePeers`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DiagnosePeersResponse {
-    /// The other nodes that have answered within a second.
-    #[prost(message, repeated, tag = "1")]
-    pub peers: ::prost::alloc::vec::Vec<PeerDiagnosis>,
-}
-/// What another node says of itself.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct PeerDiagnosis {
-    /// The id of that node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    /// As `ready` of its Status.
-    #[prost(bool, tag = "2")]
-    pub ready: bool,
-    /// Its software version, `major.minor.patch`.
-    #[prost(string, tag = "3")]
-    pub version: ::prost::alloc::string::String,
-    /// As `problems` of its Diagnose.
-    #[prost(message, repeated, tag = "4")]
-    pub problems: ::prost::alloc::vec::Vec<Problem>,
-    /// As `resources` of its Diagnose.
-    #[prost(message, optional, tag = "5")]
-    pub resources: ::core::option::Option<NodeResources>,
-}
-/// A node that has every shard and no vote.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Standby {
-    /// The id of the node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    /// It has every write that was acknowledged longer ago. Grows while it is silent. Unset if it is
-    /// not known to have caught up since it or the answering node has started.
-    #[prost(uint64, optional, tag = "2")]
-    pub lag_ms: ::core::option::Option<u64>,
-}
-/// The request of `Diagnose`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DiagnoseRequest {}
-/// What one node sees wrong, and what it is copying.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Diagnosis {
-    /// The answering node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    /// Empty if all is well. Causes come before their effects.
-    #[prost(message, repeated, tag = "2")]
-    pub problems: ::prost::alloc::vec::Vec<Problem>,
-    /// The shards that this node is receiving.
-    #[prost(message, repeated, tag = "3")]
-    pub copies: ::prost::alloc::vec::Vec<ShardCopy>,
-    /// The figures of this node's archive.
-    #[prost(message, optional, tag = "4")]
-    pub archive: ::core::option::Option<ArchiveStatus>,
-    /// The nodes that have a zone.
-    #[prost(message, repeated, tag = "5")]
-    pub zones: ::prost::alloc::vec::Vec<NodeZone>,
-    /// This node's disk space and memory.
-    #[prost(message, optional, tag = "6")]
-    pub resources: ::core::option::Option<NodeResources>,
-}
-/// How much disk space and memory a node has left.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeResources {
-    /// The free space of its fullest volume.
-    #[prost(uint64, tag = "1")]
-    pub disk_free_bytes: u64,
-    /// The size of that volume; 0 if it is unknown.
-    #[prost(uint64, tag = "2")]
-    pub disk_size_bytes: u64,
-    /// The memory that its shards hold.
-    #[prost(uint64, tag = "3")]
-    pub state_memory_bytes: u64,
-    /// The most that they may hold; 0 if it is unknown.
-    #[prost(uint64, tag = "4")]
-    pub state_memory_limit_bytes: u64,
-}
-/// The zone of one node.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeZone {
-    /// The id of the node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    /// The name of its zone.
-    #[prost(string, tag = "2")]
-    pub zone: ::prost::alloc::string::String,
-}
-/// The files in which the answering node keeps its older entries.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ArchiveStatus {
-    /// The number of files.
-    #[prost(uint64, tag = "1")]
-    pub files: u64,
-    /// Their size together.
-    #[prost(uint64, tag = "2")]
-    pub bytes_on_disk: u64,
-    /// The size of those entries before compression.
-    #[prost(uint64, tag = "3")]
-    pub entries_bytes: u64,
-    /// What the store has beyond its budget, while the node moves it to the archive.
-    #[prost(uint64, tag = "4")]
-    pub to_move_bytes: u64,
-}
-/// Something that an operator should act on.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Problem {
-    /// A name such as `disk_full`, `clock` or `unreachable`. Later versions may add names.
-    #[prost(string, tag = "1")]
-    pub kind: ::prost::alloc::string::String,
-    /// The node at which to act. Unset if no single node is at fault.
-    #[prost(uint64, optional, tag = "2")]
-    pub node_id: ::core::option::Option<u64>,
-    /// Texts for people.
-    #[prost(string, tag = "3")]
-    pub cause: ::prost::alloc::string::String,
-    /// What an operator should do, as text.
-    #[prost(string, tag = "4")]
-    pub next_step: ::prost::alloc::string::String,
-}
-/// A shard that the answering node is receiving, for a move or a repair.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ShardCopy {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// Whether this is the meta group, which has no shard number.
-    #[prost(bool, tag = "2")]
-    pub meta: bool,
-    /// The node that sends the copy.
-    #[prost(uint64, tag = "3")]
-    pub from_node_id: u64,
-    /// Received so far.
-    #[prost(uint64, tag = "4")]
-    pub bytes: u64,
-    /// Over the last 5 to 10 seconds.
-    #[prost(uint64, tag = "5")]
-    pub bytes_per_second: u64,
-}
-/// The slots that a shard owns, both ends included.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ShardSlots {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// The lowest slot of the shard.
-    #[prost(uint32, tag = "2")]
-    pub first_slot: u32,
-    /// The highest slot of the shard.
-    #[prost(uint32, tag = "3")]
-    pub last_slot: u32,
-}
-/// A split that is under way.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Split {
-    /// The shard that is being split.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// The shard that gets the upper slots.
-    #[prost(uint32, tag = "2")]
-    pub new_shard: u32,
-    /// The first slot of the new shard.
-    #[prost(uint32, tag = "3")]
-    pub slot: u32,
-    /// `copying`, `cancelling` or `finishing`.
-    #[prost(string, tag = "4")]
-    pub stage: ::prost::alloc::string::String,
-    /// The bytes that the answering node's replica has copied. 0 if the node has no replica.
-    #[prost(uint64, tag = "5")]
-    pub copied_bytes: u64,
-}
-/// The nodes that have a shard.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Placement {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// Whether this is the meta group, which has no shard number.
-    #[prost(bool, tag = "2")]
-    pub meta: bool,
-    /// The node that leads the shard, if one is known.
-    #[prost(uint64, optional, tag = "3")]
-    pub leader: ::core::option::Option<u64>,
-    /// The ids of the nodes whose replicas vote.
-    #[prost(uint64, repeated, tag = "4")]
-    pub voters: ::prost::alloc::vec::Vec<u64>,
-    /// The voters after a move that has begun or is about to. Empty if the shard stays where it is.
-    #[prost(uint64, repeated, tag = "5")]
-    pub moving_to: ::prost::alloc::vec::Vec<u64>,
-}
-/// The stage of one node in the cluster.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeState {
-    /// The id of the node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    /// `joining`, `active`, `standby`, `drained`, `leaving` or `lost`.
-    #[prost(string, tag = "2")]
-    pub state: ::prost::alloc::string::String,
-}
-/// A node and the addresses at which it is reached, `host:port`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Node {
-    /// The node's id.
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// Its address for Redis clients.
-    #[prost(string, tag = "2")]
-    pub resp: ::prost::alloc::string::String,
-    /// Its address for clients of Redis Cluster.
-    #[prost(string, tag = "3")]
-    pub resp_cluster: ::prost::alloc::string::String,
-    /// Its address for this API.
-    #[prost(string, tag = "4")]
-    pub grpc: ::prost::alloc::string::String,
-    /// Its address for other nodes.
-    #[prost(string, tag = "5")]
-    pub peer: ::prost::alloc::string::String,
-    /// Whether the answering node is connected to this node. Always true for the answering node
-    /// itself.
-    #[prost(bool, tag = "6")]
-    pub connected: bool,
-    /// How far this node's clock is ahead of the answering node's. Unset if unknown.
-    #[prost(sint64, optional, tag = "7")]
-    pub clock_offset_ms: ::core::option::Option<i64>,
-}
-/// The answering node's replica of one shard. Indices are positions in the shard's Raft log.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Shard {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub id: u32,
-    /// Whether this is the meta group, which keeps nodes and the shard map instead of streams.
-    #[prost(bool, tag = "2")]
-    pub meta: bool,
-    /// The leader's node id. Unset if the answering node knows no leader that it reaches and that has
-    /// a majority.
-    #[prost(uint64, optional, tag = "3")]
-    pub leader: ::core::option::Option<u64>,
-    /// The current Raft term.
-    #[prost(uint64, tag = "4")]
-    pub term: u64,
-    /// The index of this replica's last log entry.
-    #[prost(uint64, tag = "5")]
-    pub last_index: u64,
-    /// The index up to which the log is known to be committed.
-    #[prost(uint64, tag = "6")]
-    pub committed_index: u64,
-    /// The index up to which this replica has applied the log.
-    #[prost(uint64, tag = "7")]
-    pub applied_index: u64,
-    /// The last entry synced to this node's disk.
-    #[prost(uint64, tag = "8")]
-    pub synced_index: u64,
-    /// The entry at which a restart begins to replay the log.
-    #[prost(uint64, tag = "9")]
-    pub checkpoint_index: u64,
-    /// The ids of the nodes whose replicas vote.
-    #[prost(uint64, repeated, tag = "10")]
-    pub voters: ::prost::alloc::vec::Vec<u64>,
-    /// Set by the leader only.
-    #[prost(message, repeated, tag = "11")]
-    pub lags: ::prost::alloc::vec::Vec<Lag>,
-    /// The hash of the state at `applied_index`. Replicas with the same `applied_index` have the same
-    /// hash.
-    #[prost(fixed64, tag = "12")]
-    pub state_hash: u64,
-    /// For how long no leader has been known. Unset if there is one.
-    #[prost(uint64, optional, tag = "13")]
-    pub leaderless_ms: ::core::option::Option<u64>,
-    /// The number of keys in this replica. Unset by nodes that cannot split shards.
-    #[prost(uint64, optional, tag = "14")]
-    pub keys: ::core::option::Option<u64>,
-    /// How often scripts have used a key outside the slots of their declared keys, since this replica
-    /// was loaded. Such scripts work only while the cluster has one shard.
-    #[prost(uint64, tag = "15")]
-    pub cross_slot_uses: u64,
-}
-/// How many log entries a follower is behind its leader.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Lag {
-    /// The id of the node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    /// How many log entries its replica is behind the leader's.
-    #[prost(uint64, tag = "2")]
-    pub entries: u64,
-}
-/// The request of `ReplaceNode`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReplaceNodeRequest {
-    /// The lost node.
-    #[prost(uint64, tag = "1")]
-    pub old_node_id: u64,
-    /// The new node. Its id must be the `node_id_next` of Status. `connected` and `clock_offset_ms`
-    /// are ignored.
-    #[prost(message, optional, tag = "2")]
-    pub new_node: ::core::option::Option<Node>,
-}
-/// The request of `CheckNode`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckNodeRequest {
-    /// As for AddNode. Under another id than the `node_id_next` of Status, nothing is checked.
-    #[prost(message, optional, tag = "1")]
-    pub node: ::core::option::Option<Node>,
-}
-/// The response of `CheckNode`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckNodeResponse {
-    /// Why the node is not reached yet, with the address. Unset if it is reached.
-    #[prost(string, optional, tag = "1")]
-    pub obstacle: ::core::option::Option<::prost::alloc::string::String>,
-    /// Nothing listens at its address, and it has not connected: it is probably not started.
-    #[prost(bool, tag = "2")]
-    pub is_silent: bool,
-}
-/// The request of `AddNode`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AddNodeRequest {
-    /// Its id must be the `node_id_next` of Status. `connected` and `clock_offset_ms` are ignored.
-    #[prost(message, optional, tag = "1")]
-    pub node: ::core::option::Option<Node>,
-    /// A living node that hands its replicas to the new one, and is then removed.
-    #[prost(uint64, optional, tag = "2")]
-    pub replaces_node_id: ::core::option::Option<u64>,
-}
-/// The request of `RemoveNode`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RemoveNodeRequest {
-    /// The id of the node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-}
-/// The request of `DrainNode`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DrainNodeRequest {
-    /// The id of the node.
-    #[prost(uint64, tag = "1")]
-    pub node_id: u64,
-    /// Ends the drain: the node gets its share again.
-    #[prost(bool, tag = "2")]
-    pub undo: bool,
-}
-/// The request of `AddStandby`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AddStandbyRequest {
-    /// As in AddNodeRequest.
-    #[prost(message, optional, tag = "1")]
-    pub node: ::core::option::Option<Node>,
-}
-/// The request of `SwitchVoters`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SwitchVotersRequest {
-    /// All nodes that are to have votes.
-    #[prost(uint64, repeated, tag = "1")]
-    pub node_ids: ::prost::alloc::vec::Vec<u64>,
-}
-/// The request of `SetLeaderZone`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetLeaderZoneRequest {
-    /// The zone of a node with votes. Unset to prefer none.
-    #[prost(string, optional, tag = "1")]
-    pub zone: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// The request of `SetReplicas`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetReplicasRequest {
-    /// Odd, from 1 to 9.
-    #[prost(uint32, tag = "1")]
-    pub replicas: u32,
-}
-/// The response to a change of the nodes.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeChange {}
-/// The request of `SplitShard`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SplitShardRequest {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// The new shard gets the slots from this one to the shard's last. It must be one of the shard's
-    /// slots, and not the first.
-    #[prost(uint32, tag = "2")]
-    pub slot: u32,
-}
-/// The response of `SplitShard`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SplitShardResponse {
-    /// The shard that gets the upper slots.
-    #[prost(uint32, tag = "1")]
-    pub new_shard: u32,
-}
-/// The request of `CancelSplit`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CancelSplitRequest {}
-/// The response of `CancelSplit`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CancelSplitResponse {}
-/// The request of `Scrub`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScrubRequest {
-    /// Unset at the beginning.
-    #[prost(message, optional, tag = "1")]
-    pub from: ::core::option::Option<ScrubCursor>,
-}
-/// Where a scrub of the archive goes on.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScrubCursor {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// The last key that was checked in that shard.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub after: ::prost::bytes::Bytes,
-}
-/// The response of `Scrub`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScrubResponse {
-    /// Unset at the end.
-    #[prost(message, optional, tag = "1")]
-    pub next: ::core::option::Option<ScrubCursor>,
-    /// The bytes on disk that this call has read.
-    #[prost(uint64, tag = "2")]
-    pub bytes: u64,
-    /// How many bytes a whole scrub checks.
-    #[prost(uint64, tag = "3")]
-    pub all_bytes: u64,
-    /// The paths on the node of the files in which this call has found damage.
-    #[prost(string, repeated, tag = "4")]
-    pub damaged_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// The request of `WriteOff`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct WriteOffRequest {
-    /// Makes all checks and lists the entries, but changes nothing.
-    #[prost(bool, tag = "1")]
-    pub dry_run: bool,
-}
-/// The response of `WriteOff`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WriteOffResponse {
-    /// The entries that were removed, or that a dry run would remove.
-    #[prost(message, repeated, tag = "1")]
-    pub lost: ::prost::alloc::vec::Vec<LostEntries>,
-}
-/// Consecutive entries of a stream.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LostEntries {
-    /// The name of the stream.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub stream: ::prost::bytes::Bytes,
-    /// The lowest id of the range.
-    #[prost(message, optional, tag = "2")]
-    pub first_id: ::core::option::Option<EntryId>,
-    /// The highest id of the range.
-    #[prost(message, optional, tag = "3")]
-    pub last_id: ::core::option::Option<EntryId>,
-    /// The number of entries in the range.
-    #[prost(uint64, tag = "4")]
-    pub count: u64,
-}
-/// The request of `LowerClock`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LowerClockRequest {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-}
-/// The response of `LowerClock`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LowerClockResponse {
-    /// 0 if the clock was not far ahead.
-    #[prost(uint64, tag = "1")]
-    pub lowered_ms: u64,
-}
-/// The request of `ListKeysAhead`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListKeysAheadRequest {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// 0 at the beginning.
-    #[prost(uint64, tag = "2")]
-    pub position: u64,
-}
-/// The response of `ListKeysAhead`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListKeysAheadResponse {
-    /// How far the shard's clock is ahead of the nodes' clocks. 0 unless it is far ahead.
-    #[prost(uint64, tag = "1")]
-    pub ahead_ms: u64,
-    /// The Unix time of the shard's clock while it was ahead. 0 if it never was, or that time has come.
-    #[prost(uint64, tag = "2")]
-    pub wrong_ms: u64,
-    /// The keys of this page.
-    #[prost(message, repeated, tag = "3")]
-    pub keys: ::prost::alloc::vec::Vec<KeyAhead>,
-    /// 0 at the end.
-    #[prost(uint64, tag = "4")]
-    pub next: u64,
-}
-/// A key with a time that came from a clock that ran ahead.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeyAhead {
-    /// The name of the key.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub key: ::prost::bytes::Bytes,
-    /// `id`, `expiry`, `pause` or `schedule`.
-    #[prost(string, tag = "2")]
-    pub time: ::prost::alloc::string::String,
-}
-/// The request of `FinishUpgrade`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FinishUpgradeRequest {}
-/// The response of `FinishUpgrade`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FinishUpgradeResponse {
-    /// The format that the cluster uses from now on.
-    #[prost(uint32, tag = "1")]
-    pub format: u32,
-}
-/// The progress of a replacement.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReplaceNodeProgress {
-    /// The number of shards in which the old node is replaced. The meta group counts as one.
-    #[prost(uint32, tag = "1")]
-    pub shards_done: u32,
-    /// The number of shards, the meta group included.
-    #[prost(uint32, tag = "2")]
-    pub shards_total: u32,
-    /// The current step, as a text for people.
-    #[prost(string, tag = "3")]
-    pub message: ::prost::alloc::string::String,
-}
-/// The request of `SetUser`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetUserRequest {
-    /// The name of the user.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Rules of Redis's ACL, applied in order: `on`, `>password`, `%R~orders*`, `+@read`. They may
-    /// name only commands that Weir has.
-    #[prost(string, repeated, tag = "2")]
-    pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// The response of `SetUser`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SetUserResponse {}
-/// The request of `ListUsers`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListUsersRequest {}
-/// The response of `ListUsers`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListUsersResponse {
-    /// All users.
-    #[prost(message, repeated, tag = "1")]
-    pub users: ::prost::alloc::vec::Vec<User>,
-}
-/// A user with its rules.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct User {
-    /// The name of the user.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// The rules that would create this user. Passwords appear as hashes. Bytes that are not UTF-8
-    /// appear as U+FFFD.
-    #[prost(string, repeated, tag = "2")]
-    pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-/// The request of `DeleteUser`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteUserRequest {
-    /// The name of the user.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-}
-/// The response of `DeleteUser`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeleteUserResponse {
-    /// False if there was no such user.
-    #[prost(bool, tag = "1")]
-    pub deleted: bool,
-}
-/// The request of `ReportBackup`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReportBackupRequest {}
-/// The response of `ReportBackup`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReportBackupResponse {}
-/// The request of `BackupCluster`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupClusterRequest {}
-/// What a backup has beside its keys.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ClusterData {
-    /// The settings of the whole cluster.
-    #[prost(message, repeated, tag = "1")]
-    pub settings: ::prost::alloc::vec::Vec<Setting>,
-    /// The name and the stored rules of each user.
-    #[prost(message, repeated, tag = "2")]
-    pub users: ::prost::alloc::vec::Vec<Part>,
-    /// Each prefix with defaults, and its stored limits.
-    #[prost(message, repeated, tag = "3")]
-    pub defaults: ::prost::alloc::vec::Vec<Part>,
-}
-/// A setting of the whole cluster.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Setting {
-    /// Its name, as in `CONFIG SET`.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Its value.
-    #[prost(uint64, tag = "2")]
-    pub value: u64,
-}
-/// Stored data that a client only passes on.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Part {
-    /// The name under which the value is stored.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub name: ::prost::bytes::Bytes,
-    /// The stored bytes.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub value: ::prost::bytes::Bytes,
-}
-/// Consecutive parts of one key.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Piece {
-    /// The key to which the piece belongs.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub key: ::prost::bytes::Bytes,
-    /// Its place among the key's pieces, from 0.
-    #[prost(uint64, tag = "2")]
-    pub number: u64,
-    /// Whether this is the last piece of the key.
-    #[prost(bool, tag = "3")]
-    pub last: bool,
-    /// The stored values.
-    #[prost(message, repeated, tag = "4")]
-    pub parts: ::prost::alloc::vec::Vec<Part>,
-}
-/// The request of `Backup`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupRequest {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// The keys to return; empty for all.
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// More keys, as text.
-    #[prost(string, repeated, tag = "4")]
-    pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The number of shards that the cluster had when the whole backup began, without the meta group.
-    /// The call is refused if a split has changed it, because the backup would lack keys. May be 0
-    /// only if no shard of the cluster was ever split.
-    #[prost(uint32, tag = "3")]
-    pub shards_count: u32,
-}
-/// A response of `Backup`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BackupResponse {
-    /// The next pieces of the shard.
-    #[prost(message, repeated, tag = "1")]
-    pub pieces: ::prost::alloc::vec::Vec<Piece>,
-    /// Set in the final message. Without it the shard is incomplete.
-    #[prost(bool, tag = "2")]
-    pub complete: bool,
-}
-/// The request of `BackupIncrement`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupIncrementRequest {
-    /// The number of the shard.
-    #[prost(uint32, tag = "1")]
-    pub shard: u32,
-    /// The keys to return; empty for all.
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// More keys, as text.
-    #[prost(string, repeated, tag = "5")]
-    pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// As in BackupRequest.
-    #[prost(uint32, tag = "3")]
-    pub shards_count: u32,
-    /// The fingerprints of the spans that the client has, one after the other. At most 1,000,000.
-    #[prost(bytes = "bytes", tag = "4")]
-    pub known: ::prost::bytes::Bytes,
-}
-/// A response of `BackupIncrement`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BackupIncrementResponse {
-    /// The next items of the shard.
-    #[prost(message, repeated, tag = "1")]
-    pub items: ::prost::alloc::vec::Vec<BackupItem>,
-    /// Set in the final message. Without it the shard is incomplete.
-    #[prost(bool, tag = "2")]
-    pub complete: bool,
-}
-/// Each key is followed by its parts, single or in spans. In this order, they make its pieces.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BackupItem {
-    /// What the item is.
-    #[prost(oneof = "backup_item::Content", tags = "1, 2, 3")]
-    pub content: ::core::option::Option<backup_item::Content>,
-}
-/// Nested message and enum types in `BackupItem`.
-pub mod backup_item {
-    /// What the item is.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Content {
-        /// The key to which the following items belong.
-        #[prost(bytes, tag = "1")]
-        Key(::prost::bytes::Bytes),
-        /// A stored value of that key.
-        #[prost(message, tag = "2")]
-        Part(super::Part),
-        /// Consecutive blocks of that key.
-        #[prost(message, tag = "3")]
-        Span(super::BackupSpan),
-    }
-}
-/// Consecutive parts that never change.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BackupSpan {
-    /// 16 bytes. Equal fingerprints mean equal parts, under any key and in any cluster.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub fingerprint: ::prost::bytes::Bytes,
-    /// Empty if the request named the fingerprint.
-    #[prost(message, repeated, tag = "2")]
-    pub parts: ::prost::alloc::vec::Vec<Part>,
-}
-/// The request of `Restore`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct RestoreRequest {
-    /// A random number, the same in all requests of one restore.
-    #[prost(fixed64, tag = "1")]
-    pub attempt: u64,
-    /// At most 1,000. Under another key than in the backup, a stream loses its policies, retention and
-    /// expiry.
-    #[prost(message, repeated, tag = "2")]
-    pub pieces: ::prost::alloc::vec::Vec<Piece>,
-    /// Users, settings and defaults to add.
-    #[prost(message, optional, tag = "3")]
-    pub cluster: ::core::option::Option<ClusterData>,
-    /// Refuses the request if the cluster has any key.
-    #[prost(bool, tag = "4")]
-    pub only_if_empty: bool,
-}
-/// The response of `Restore`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RestoreResponse {
-    /// The keys of the pieces that were left out because the key exists.
-    #[prost(bytes = "bytes", repeated, tag = "1")]
-    pub existing: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-}
-/// The request of `RecordRestore`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RecordRestoreRequest {
-    /// Unset to change nothing.
-    #[prost(message, optional, tag = "1")]
-    pub record: ::core::option::Option<RestoreRecord>,
-}
-/// The response of `RecordRestore`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RecordRestoreResponse {
-    /// Unset if none was ever set.
-    #[prost(message, optional, tag = "1")]
-    pub record: ::core::option::Option<RestoreRecord>,
-}
-/// What the cluster remembers of its last restore.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RestoreRecord {
-    /// The id of the backup.
-    #[prost(fixed64, tag = "1")]
-    pub backup_id: u64,
-    /// A hash of the id of the backup's cluster.
-    #[prost(fixed64, tag = "2")]
-    pub cluster: u64,
-    /// Whether the restore adds the backup's users and settings.
-    #[prost(bool, tag = "3")]
-    pub adds_users: bool,
-    /// Whether all keys were sent.
-    #[prost(bool, tag = "4")]
-    pub finished: bool,
-}
-/// The request of `Vacuum`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct VacuumRequest {
-    /// A random number, the same in all calls of one vacuum. A new one ends the vacuum before it.
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-}
-/// The response of `Vacuum`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct VacuumResponse {
-    /// No node's files have a byte of what was removed before the first call.
-    #[prost(bool, tag = "1")]
-    pub done: bool,
-    /// The progress of each node, ordered by id.
-    #[prost(message, repeated, tag = "2")]
-    pub nodes: ::prost::alloc::vec::Vec<NodeVacuum>,
-}
-/// How far one node is with a vacuum.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeVacuum {
-    /// The node's id.
-    #[prost(uint64, tag = "1")]
-    pub node: u64,
-    /// What the node does.
-    #[prost(enumeration = "VacuumStage", tag = "2")]
-    pub stage: i32,
-    /// The bytes that the stage has written, or for the archive and the store those that are left.
-    #[prost(uint64, tag = "3")]
-    pub bytes: u64,
-    /// Why the node is away or has failed, or what it waits for.
-    #[prost(string, tag = "4")]
-    pub cause: ::prost::alloc::string::String,
-}
-/// The stages of a node in a vacuum.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum VacuumStage {
-    /// Never sent.
-    Unspecified = 0,
-    /// The node does not answer, and no other node begins meanwhile. After a restart it begins anew.
-    Away = 1,
-    /// The node has given up this vacuum, for example because it lacks the room.
-    Failed = 2,
-    /// The node checks its room.
-    Preparing = 3,
-    /// The node waits for its turn. It gets another one if it receives data from a peer afterwards.
-    Waiting = 4,
-    /// The node overwrites the deleted entries in its blocks.
-    Blocks = 5,
-    /// The node rewrites the files of its archive that have removed blocks.
-    Archive = 6,
-    /// The node replaces its store by a copy.
-    Store = 7,
-    /// The node deletes the old segments of its journal.
-    Journal = 8,
-    /// The node's files have no removed data.
-    Done = 9,
-}
-impl VacuumStage {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "VACUUM_STAGE_UNSPECIFIED",
-            Self::Away => "VACUUM_STAGE_AWAY",
-            Self::Failed => "VACUUM_STAGE_FAILED",
-            Self::Preparing => "VACUUM_STAGE_PREPARING",
-            Self::Waiting => "VACUUM_STAGE_WAITING",
-            Self::Blocks => "VACUUM_STAGE_BLOCKS",
-            Self::Archive => "VACUUM_STAGE_ARCHIVE",
-            Self::Store => "VACUUM_STAGE_STORE",
-            Self::Journal => "VACUUM_STAGE_JOURNAL",
-            Self::Done => "VACUUM_STAGE_DONE",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "VACUUM_STAGE_UNSPECIFIED" => Some(Self::Unspecified),
-            "VACUUM_STAGE_AWAY" => Some(Self::Away),
-            "VACUUM_STAGE_FAILED" => Some(Self::Failed),
-            "VACUUM_STAGE_PREPARING" => Some(Self::Preparing),
-            "VACUUM_STAGE_WAITING" => Some(Self::Waiting),
-            "VACUUM_STAGE_BLOCKS" => Some(Self::Blocks),
-            "VACUUM_STAGE_ARCHIVE" => Some(Self::Archive),
-            "VACUUM_STAGE_STORE" => Some(Self::Store),
-            "VACUUM_STAGE_JOURNAL" => Some(Self::Journal),
-            "VACUUM_STAGE_DONE" => Some(Self::Done),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod cluster_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Administers the cluster: its status, nodes, shards, users and backups.
-    #[derive(Debug, Clone)]
-    pub struct ClusterClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl ClusterClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ClusterClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ClusterClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ClusterClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Returns one node's view of itself, its peers and its replicas. For the whole cluster, call
-        /// every node. Hashing takes time in proportion to the keys. With the metadata `weir-brief`, the
-        /// hashes are 0, and moves appear only once they have begun.
-        pub async fn status(
-            &mut self,
-            request: impl tonic::IntoRequest<super::StatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Status");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Status"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the problems that one node sees, each with its node, cause and next step, and the
-        /// copies that it is receiving. A node that is cut off takes the others for unreachable: `weir  status` calls every node, and compares their answers.
-        pub async fn diagnose(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DiagnoseRequest>,
-        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Diagnose");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Diagnose"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns what the other nodes say of themselves, for a client that can reach only this one.
-        pub async fn diagnose_peers(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DiagnosePeersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiagnosePeersResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/DiagnosePeers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "DiagnosePeers"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lifts the fence that `weir promote --fence` has put on this cluster, for good. The called node
-        /// tells the others. May be repeated safely.
-        pub async fn lift_fence(
-            &mut self,
-            request: impl tonic::IntoRequest<super::LiftFenceRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LiftFenceResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/LiftFence",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "LiftFence"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Checks that a new node and the members reach each other, and changes nothing. Fails with
-        /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
-        /// fail in the same way. They admit a node that does not run yet, but it joins only once the
-        /// check passes.
-        pub async fn check_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CheckNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CheckNodeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/CheckNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "CheckNode"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Replaces a lost node by a new one in every shard. The new node must be running with an empty
-        /// data directory. Writes continue meanwhile. The stream ends when no shard has the old node as a
-        /// member. After an interruption, repeat the call with the same arguments.
-        pub async fn replace_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReplaceNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::ReplaceNodeProgress>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/ReplaceNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "ReplaceNode"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-        /// Admits a new node, which must start with an empty data directory. This method and the next
-        /// three return when the change is recorded, and may be repeated safely. The shards move in the
-        /// background: see `placements` of Status.
-        pub async fn add_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::AddNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/AddNode");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "AddNode"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Moves a node's replicas to other nodes. The node then stops. Refused if that would cost a
-        /// majority, or leave fewer nodes than a shard has replicas.
-        pub async fn remove_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RemoveNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/RemoveNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "RemoveNode"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Moves a node's leaderships away, then the replicas that other nodes can take. Refused if the
-        /// nodes that are neither drained nor down would be no majority.
-        pub async fn drain_node(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DrainNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/DrainNode",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "DrainNode"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Sets the number of replicas of each shard.
-        pub async fn set_replicas(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetReplicasRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/SetReplicas",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "SetReplicas"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// As AddNode, for a node that gets every shard and no vote.
-        pub async fn add_standby(
-            &mut self,
-            request: impl tonic::IntoRequest<super::AddStandbyRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/AddStandby",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "AddStandby"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
-        /// recorded, and may be repeated safely.
-        pub async fn switch_voters(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SwitchVotersRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/SwitchVoters",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "SwitchVoters"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Sets the zone whose nodes lead while they can.
-        pub async fn set_leader_zone(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetLeaderZoneRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/SetLeaderZone",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "SetLeaderZone"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
-        /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
-        /// while the shard moves, and while another split is under way.
-        pub async fn split_shard(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SplitShardRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SplitShardResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/SplitShard",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "SplitShard"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Cancels the split that is under way, unless its shard has been cut. Returns when the request is
-        /// recorded: see `split` and `slots` of Status.
-        pub async fn cancel_split(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CancelSplitRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CancelSplitResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/CancelSplit",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "CancelSplit"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Reads the next few megabytes of the called node's archive from its disk, and checks them. Repeat
-        /// the call with `next` until that is unset. The node repairs the damage from other replicas.
-        pub async fn scrub(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ScrubRequest>,
-        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Scrub");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Scrub"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Removes the entries that the called node has lost, and every other replica too, so that their
-        /// streams and shards work again. Refused unless every replica confirms
-        /// the loss. For the whole cluster, call every node. May be repeated safely.
-        pub async fn write_off(
-            &mut self,
-            request: impl tonic::IntoRequest<super::WriteOffRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::WriteOffResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/WriteOff");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "WriteOff"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
-        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
-        /// format 18.
-        pub async fn vacuum(
-            &mut self,
-            request: impl tonic::IntoRequest<super::VacuumRequest>,
-        ) -> std::result::Result<tonic::Response<super::VacuumResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Vacuum");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Vacuum"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
-        /// of deliveries, retries and the like to the present. May be repeated safely.
-        pub async fn lower_clock(
-            &mut self,
-            request: impl tonic::IntoRequest<super::LowerClockRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LowerClockResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/LowerClock",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "LowerClock"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the keys with times that LowerClock leaves as they are, before or after it. Repeat the call
-        /// with `next` until that is 0.
-        pub async fn list_keys_ahead(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListKeysAheadRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListKeysAheadResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/ListKeysAhead",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "ListKeysAhead"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
-        /// node can return to an earlier version. Refused while a member runs an earlier version or does
-        /// not answer. If the upgrade to the previous release was never finished, it finishes that one.
-        /// May be repeated safely.
-        pub async fn finish_upgrade(
-            &mut self,
-            request: impl tonic::IntoRequest<super::FinishUpgradeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishUpgradeResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/FinishUpgrade",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "FinishUpgrade"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Creates or changes a user, as `ACL SETUSER` does. When the call returns, no node serves a
-        /// client by the old rules.
-        pub async fn set_user(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SetUserRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetUserResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/SetUser");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "SetUser"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns all users, by name.
-        pub async fn list_users(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListUsersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListUsersResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/ListUsers",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "ListUsers"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Deletes a user, and ends its connections and calls.
-        pub async fn delete_user(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeleteUserRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteUserResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/DeleteUser",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "DeleteUser"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns what a backup has beside its keys.
-        pub async fn backup_cluster(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BackupClusterRequest>,
-        ) -> std::result::Result<tonic::Response<super::ClusterData>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/BackupCluster",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "BackupCluster"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Returns the keys of a shard as of one moment, with every write that was acknowledged before
-        /// the call. The called node must have a replica of it. Refused while a split is under way.
-        pub async fn backup(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::BackupResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Backup");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Backup"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-        /// As Backup, but history that the client has from an earlier call is neither read nor sent.
-        pub async fn backup_increment(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BackupIncrementRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::BackupIncrementResponse>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/BackupIncrement",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "BackupIncrement"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-        /// Says that a backup of all keys is safely stored. Metrics and console show the time.
-        pub async fn report_backup(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ReportBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReportBackupResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/ReportBackup",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "ReportBackup"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
-        /// replaces one that exists. After an error, some of the pieces may have been restored.
-        pub async fn restore(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RestoreRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RestoreResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Restore");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Restore"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Sets or returns what the cluster knows of its last restore of a whole backup. `weir restore`
-        /// continues by it.
-        pub async fn record_restore(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RecordRestoreRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecordRestoreResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/weir.v1.Cluster/RecordRestore",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("weir.v1.Cluster", "RecordRestore"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod cluster_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-        clippy::double_must_use,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ClusterServer.
-    #[async_trait]
-    pub trait Cluster: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns one node's view of itself, its peers and its replicas. For the whole cluster, call
-        /// every node. Hashing takes time in proportion to the keys. With the metadata `weir-brief`, the
-        /// hashes are 0, and moves appear only once they have begun.
-        async fn status(
-            &self,
-            request: tonic::Request<super::StatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
-        /// Returns the problems that one node sees, each with its node, cause and next step, and the
-        /// copies that it is receiving. A node that is cut off takes the others for unreachable: `weir  status` calls every node, and compares their answers.
-        async fn diagnose(
-            &self,
-            request: tonic::Request<super::DiagnoseRequest>,
-        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status>;
-        /// Returns what the other nodes say of themselves, for a client that can reach only this one.
-        async fn diagnose_peers(
-            &self,
-            request: tonic::Request<super::DiagnosePeersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DiagnosePeersResponse>,
-            tonic::Status,
-        >;
-        /// Lifts the fence that `weir promote --fence` has put on this cluster, for good. The called node
-        /// tells the others. May be repeated safely.
-        async fn lift_fence(
-            &self,
-            request: tonic::Request<super::LiftFenceRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LiftFenceResponse>,
-            tonic::Status,
-        >;
-        /// Checks that a new node and the members reach each other, and changes nothing. Fails with
-        /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
-        /// fail in the same way. They admit a node that does not run yet, but it joins only once the
-        /// check passes.
-        async fn check_node(
-            &self,
-            request: tonic::Request<super::CheckNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CheckNodeResponse>,
-            tonic::Status,
-        >;
-        /// Server streaming response type for the ReplaceNode method.
-        type ReplaceNodeStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::ReplaceNodeProgress, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Replaces a lost node by a new one in every shard. The new node must be running with an empty
-        /// data directory. Writes continue meanwhile. The stream ends when no shard has the old node as a
-        /// member. After an interruption, repeat the call with the same arguments.
-        async fn replace_node(
-            &self,
-            request: tonic::Request<super::ReplaceNodeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<Self::ReplaceNodeStream>,
-            tonic::Status,
-        >;
-        /// Admits a new node, which must start with an empty data directory. This method and the next
-        /// three return when the change is recorded, and may be repeated safely. The shards move in the
-        /// background: see `placements` of Status.
-        async fn add_node(
-            &self,
-            request: tonic::Request<super::AddNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// Moves a node's replicas to other nodes. The node then stops. Refused if that would cost a
-        /// majority, or leave fewer nodes than a shard has replicas.
-        async fn remove_node(
-            &self,
-            request: tonic::Request<super::RemoveNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// Moves a node's leaderships away, then the replicas that other nodes can take. Refused if the
-        /// nodes that are neither drained nor down would be no majority.
-        async fn drain_node(
-            &self,
-            request: tonic::Request<super::DrainNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// Sets the number of replicas of each shard.
-        async fn set_replicas(
-            &self,
-            request: tonic::Request<super::SetReplicasRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// As AddNode, for a node that gets every shard and no vote.
-        async fn add_standby(
-            &self,
-            request: tonic::Request<super::AddStandbyRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
-        /// recorded, and may be repeated safely.
-        async fn switch_voters(
-            &self,
-            request: tonic::Request<super::SwitchVotersRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// Sets the zone whose nodes lead while they can.
-        async fn set_leader_zone(
-            &self,
-            request: tonic::Request<super::SetLeaderZoneRequest>,
-        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
-        /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
-        /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
-        /// while the shard moves, and while another split is under way.
-        async fn split_shard(
-            &self,
-            request: tonic::Request<super::SplitShardRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SplitShardResponse>,
-            tonic::Status,
-        >;
-        /// Cancels the split that is under way, unless its shard has been cut. Returns when the request is
-        /// recorded: see `split` and `slots` of Status.
-        async fn cancel_split(
-            &self,
-            request: tonic::Request<super::CancelSplitRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CancelSplitResponse>,
-            tonic::Status,
-        >;
-        /// Reads the next few megabytes of the called node's archive from its disk, and checks them. Repeat
-        /// the call with `next` until that is unset. The node repairs the damage from other replicas.
-        async fn scrub(
-            &self,
-            request: tonic::Request<super::ScrubRequest>,
-        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status>;
-        /// Removes the entries that the called node has lost, and every other replica too, so that their
-        /// streams and shards work again. Refused unless every replica confirms
-        /// the loss. For the whole cluster, call every node. May be repeated safely.
-        async fn write_off(
-            &self,
-            request: tonic::Request<super::WriteOffRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::WriteOffResponse>,
-            tonic::Status,
-        >;
-        /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
-        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
-        /// format 18.
-        async fn vacuum(
-            &self,
-            request: tonic::Request<super::VacuumRequest>,
-        ) -> std::result::Result<tonic::Response<super::VacuumResponse>, tonic::Status>;
-        /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
-        /// of deliveries, retries and the like to the present. May be repeated safely.
-        async fn lower_clock(
-            &self,
-            request: tonic::Request<super::LowerClockRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LowerClockResponse>,
-            tonic::Status,
-        >;
-        /// Lists the keys with times that LowerClock leaves as they are, before or after it. Repeat the call
-        /// with `next` until that is 0.
-        async fn list_keys_ahead(
-            &self,
-            request: tonic::Request<super::ListKeysAheadRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListKeysAheadResponse>,
-            tonic::Status,
-        >;
-        /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
-        /// node can return to an earlier version. Refused while a member runs an earlier version or does
-        /// not answer. If the upgrade to the previous release was never finished, it finishes that one.
-        /// May be repeated safely.
-        async fn finish_upgrade(
-            &self,
-            request: tonic::Request<super::FinishUpgradeRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishUpgradeResponse>,
-            tonic::Status,
-        >;
-        /// Creates or changes a user, as `ACL SETUSER` does. When the call returns, no node serves a
-        /// client by the old rules.
-        async fn set_user(
-            &self,
-            request: tonic::Request<super::SetUserRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetUserResponse>, tonic::Status>;
-        /// Returns all users, by name.
-        async fn list_users(
-            &self,
-            request: tonic::Request<super::ListUsersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListUsersResponse>,
-            tonic::Status,
-        >;
-        /// Deletes a user, and ends its connections and calls.
-        async fn delete_user(
-            &self,
-            request: tonic::Request<super::DeleteUserRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeleteUserResponse>,
-            tonic::Status,
-        >;
-        /// Returns what a backup has beside its keys.
-        async fn backup_cluster(
-            &self,
-            request: tonic::Request<super::BackupClusterRequest>,
-        ) -> std::result::Result<tonic::Response<super::ClusterData>, tonic::Status>;
-        /// Server streaming response type for the Backup method.
-        type BackupStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::BackupResponse, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Returns the keys of a shard as of one moment, with every write that was acknowledged before
-        /// the call. The called node must have a replica of it. Refused while a split is under way.
-        async fn backup(
-            &self,
-            request: tonic::Request<super::BackupRequest>,
-        ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
-        /// Server streaming response type for the BackupIncrement method.
-        type BackupIncrementStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::BackupIncrementResponse, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// As Backup, but history that the client has from an earlier call is neither read nor sent.
-        async fn backup_increment(
-            &self,
-            request: tonic::Request<super::BackupIncrementRequest>,
-        ) -> std::result::Result<
-            tonic::Response<Self::BackupIncrementStream>,
-            tonic::Status,
-        >;
-        /// Says that a backup of all keys is safely stored. Metrics and console show the time.
-        async fn report_backup(
-            &self,
-            request: tonic::Request<super::ReportBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReportBackupResponse>,
-            tonic::Status,
-        >;
-        /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
-        /// replaces one that exists. After an error, some of the pieces may have been restored.
-        async fn restore(
-            &self,
-            request: tonic::Request<super::RestoreRequest>,
-        ) -> std::result::Result<tonic::Response<super::RestoreResponse>, tonic::Status>;
-        /// Sets or returns what the cluster knows of its last restore of a whole backup. `weir restore`
-        /// continues by it.
-        async fn record_restore(
-            &self,
-            request: tonic::Request<super::RecordRestoreRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RecordRestoreResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Administers the cluster: its status, nodes, shards, users and backups.
-    #[derive(Debug)]
-    pub struct ClusterServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ClusterServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ClusterServer<T>
-    where
-        T: Cluster,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/weir.v1.Cluster/Status" => {
-                    #[allow(non_camel_case_types)]
-                    struct StatusSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::StatusRequest>
-                    for StatusSvc<T> {
-                        type Response = super::StatusResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::StatusRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::status(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = StatusSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/Diagnose" => {
-                    #[allow(non_camel_case_types)]
-                    struct DiagnoseSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::DiagnoseRequest>
-                    for DiagnoseSvc<T> {
-                        type Response = super::Diagnosis;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DiagnoseRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::diagnose(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DiagnoseSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/DiagnosePeers" => {
-                    #[allow(non_camel_case_types)]
-                    struct DiagnosePeersSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::DiagnosePeersRequest>
-                    for DiagnosePeersSvc<T> {
-                        type Response = super::DiagnosePeersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DiagnosePeersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::diagnose_peers(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DiagnosePeersSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/LiftFence" => {
-                    #[allow(non_camel_case_types)]
-                    struct LiftFenceSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::LiftFenceRequest>
-                    for LiftFenceSvc<T> {
-                        type Response = super::LiftFenceResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::LiftFenceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::lift_fence(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = LiftFenceSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/CheckNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct CheckNodeSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::CheckNodeRequest>
-                    for CheckNodeSvc<T> {
-                        type Response = super::CheckNodeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CheckNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::check_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CheckNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/ReplaceNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReplaceNodeSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::ServerStreamingService<super::ReplaceNodeRequest>
-                    for ReplaceNodeSvc<T> {
-                        type Response = super::ReplaceNodeProgress;
-                        type ResponseStream = T::ReplaceNodeStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReplaceNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::replace_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReplaceNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/AddNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct AddNodeSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::AddNodeRequest>
-                    for AddNodeSvc<T> {
-                        type Response = super::NodeChange;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AddNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::add_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AddNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/RemoveNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct RemoveNodeSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::RemoveNodeRequest>
-                    for RemoveNodeSvc<T> {
-                        type Response = super::NodeChange;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RemoveNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::remove_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RemoveNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/DrainNode" => {
-                    #[allow(non_camel_case_types)]
-                    struct DrainNodeSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::DrainNodeRequest>
-                    for DrainNodeSvc<T> {
-                        type Response = super::NodeChange;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DrainNodeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::drain_node(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DrainNodeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/SetReplicas" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetReplicasSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::SetReplicasRequest>
-                    for SetReplicasSvc<T> {
-                        type Response = super::NodeChange;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetReplicasRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::set_replicas(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetReplicasSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/AddStandby" => {
-                    #[allow(non_camel_case_types)]
-                    struct AddStandbySvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::AddStandbyRequest>
-                    for AddStandbySvc<T> {
-                        type Response = super::NodeChange;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AddStandbyRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::add_standby(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AddStandbySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/SwitchVoters" => {
-                    #[allow(non_camel_case_types)]
-                    struct SwitchVotersSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::SwitchVotersRequest>
-                    for SwitchVotersSvc<T> {
-                        type Response = super::NodeChange;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SwitchVotersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::switch_voters(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SwitchVotersSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/SetLeaderZone" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetLeaderZoneSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::SetLeaderZoneRequest>
-                    for SetLeaderZoneSvc<T> {
-                        type Response = super::NodeChange;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetLeaderZoneRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::set_leader_zone(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetLeaderZoneSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/SplitShard" => {
-                    #[allow(non_camel_case_types)]
-                    struct SplitShardSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::SplitShardRequest>
-                    for SplitShardSvc<T> {
-                        type Response = super::SplitShardResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SplitShardRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::split_shard(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SplitShardSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/CancelSplit" => {
-                    #[allow(non_camel_case_types)]
-                    struct CancelSplitSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::CancelSplitRequest>
-                    for CancelSplitSvc<T> {
-                        type Response = super::CancelSplitResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CancelSplitRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::cancel_split(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CancelSplitSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/Scrub" => {
-                    #[allow(non_camel_case_types)]
-                    struct ScrubSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::ScrubRequest>
-                    for ScrubSvc<T> {
-                        type Response = super::ScrubResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ScrubRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::scrub(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ScrubSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/WriteOff" => {
-                    #[allow(non_camel_case_types)]
-                    struct WriteOffSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::WriteOffRequest>
-                    for WriteOffSvc<T> {
-                        type Response = super::WriteOffResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::WriteOffRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::write_off(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = WriteOffSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/Vacuum" => {
-                    #[allow(non_camel_case_types)]
-                    struct VacuumSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::VacuumRequest>
-                    for VacuumSvc<T> {
-                        type Response = super::VacuumResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::VacuumRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::vacuum(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = VacuumSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/LowerClock" => {
-                    #[allow(non_camel_case_types)]
-                    struct LowerClockSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::LowerClockRequest>
-                    for LowerClockSvc<T> {
-                        type Response = super::LowerClockResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::LowerClockRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::lower_clock(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = LowerClockSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/ListKeysAhead" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListKeysAheadSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::ListKeysAheadRequest>
-                    for ListKeysAheadSvc<T> {
-                        type Response = super::ListKeysAheadResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListKeysAheadRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::list_keys_ahead(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListKeysAheadSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/FinishUpgrade" => {
-                    #[allow(non_camel_case_types)]
-                    struct FinishUpgradeSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::FinishUpgradeRequest>
-                    for FinishUpgradeSvc<T> {
-                        type Response = super::FinishUpgradeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FinishUpgradeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::finish_upgrade(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = FinishUpgradeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/SetUser" => {
-                    #[allow(non_camel_case_types)]
-                    struct SetUserSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::SetUserRequest>
-                    for SetUserSvc<T> {
-                        type Response = super::SetUserResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetUserRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::set_user(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SetUserSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/ListUsers" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListUsersSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::ListUsersRequest>
-                    for ListUsersSvc<T> {
-                        type Response = super::ListUsersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListUsersRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::list_users(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListUsersSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/DeleteUser" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeleteUserSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::DeleteUserRequest>
-                    for DeleteUserSvc<T> {
-                        type Response = super::DeleteUserResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeleteUserRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::delete_user(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeleteUserSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/BackupCluster" => {
-                    #[allow(non_camel_case_types)]
-                    struct BackupClusterSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::BackupClusterRequest>
-                    for BackupClusterSvc<T> {
-                        type Response = super::ClusterData;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BackupClusterRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::backup_cluster(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BackupClusterSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/Backup" => {
-                    #[allow(non_camel_case_types)]
-                    struct BackupSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::ServerStreamingService<super::BackupRequest>
-                    for BackupSvc<T> {
-                        type Response = super::BackupResponse;
-                        type ResponseStream = T::BackupStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BackupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::backup(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BackupSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/BackupIncrement" => {
-                    #[allow(non_camel_case_types)]
-                    struct BackupIncrementSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::ServerStreamingService<
-                        super::BackupIncrementRequest,
-                    > for BackupIncrementSvc<T> {
-                        type Response = super::BackupIncrementResponse;
-                        type ResponseStream = T::BackupIncrementStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BackupIncrementRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::backup_increment(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BackupIncrementSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/ReportBackup" => {
-                    #[allow(non_camel_case_types)]
-                    struct ReportBackupSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::ReportBackupRequest>
-                    for ReportBackupSvc<T> {
-                        type Response = super::ReportBackupResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReportBackupRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::report_backup(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ReportBackupSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/Restore" => {
-                    #[allow(non_camel_case_types)]
-                    struct RestoreSvc<T: Cluster>(pub Arc<T>);
-                    impl<T: Cluster> tonic::server::UnaryService<super::RestoreRequest>
-                    for RestoreSvc<T> {
-                        type Response = super::RestoreResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RestoreRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::restore(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RestoreSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/weir.v1.Cluster/RecordRestore" => {
-                    #[allow(non_camel_case_types)]
-                    struct RecordRestoreSvc<T: Cluster>(pub Arc<T>);
-                    impl<
-                        T: Cluster,
-                    > tonic::server::UnaryService<super::RecordRestoreRequest>
-                    for RecordRestoreSvc<T> {
-                        type Response = super::RecordRestoreResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RecordRestoreRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Cluster>::record_restore(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RecordRestoreSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for ClusterServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "weir.v1.Cluster";
-    impl<T> tonic::server::NamedService for ClusterServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 /// When a group delivers pending entries again, and when it gives them up. Times are at most 30 days.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Policy {
@@ -9690,6 +6215,4034 @@ pub mod reads_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "weir.v1.Reads";
     impl<T> tonic::server::NamedService for ReadsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// One batch of a `CallMany`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CallManyRequest {
+    /// Any number. The response repeats it.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// Shortly before this time has passed, the node responds with the results that it has, and a failure
+    /// for each other read and write. With 0, the call's deadline counts.
+    #[prost(uint32, tag = "2")]
+    pub timeout_ms: u32,
+    /// At most 1000. They run as in `Reads.ReadMany`, and may or may not see the writes of their batch.
+    #[prost(message, repeated, tag = "3")]
+    pub reads: ::prost::alloc::vec::Vec<Read>,
+    /// At most 1000. Those for one stream take effect in this order. Each succeeds or fails by itself.
+    #[prost(message, repeated, tag = "4")]
+    pub writes: ::prost::alloc::vec::Vec<Write>,
+}
+/// One write of a `CallMany`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Write {
+    /// Required: what to do.
+    #[prost(oneof = "write::Write", tags = "1, 2, 3")]
+    pub write: ::core::option::Option<write::Write>,
+}
+/// Nested message and enum types in `Write`.
+pub mod write {
+    /// Required: what to do.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Write {
+        /// As `Streams.Schedule`.
+        #[prost(message, tag = "1")]
+        Schedule(super::ScheduleRequest),
+        /// As `Streams.Unschedule`.
+        #[prost(message, tag = "2")]
+        Unschedule(super::UnscheduleRequest),
+        /// As `Groups.CancelJob`.
+        #[prost(message, tag = "3")]
+        CancelJob(super::CancelJobRequest),
+    }
+}
+/// The results of one batch.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CallManyResponse {
+    /// That of the batch.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// One for each read, in their order.
+    #[prost(message, repeated, tag = "2")]
+    pub reads: ::prost::alloc::vec::Vec<ReadResult>,
+    /// One for each write, in their order.
+    #[prost(message, repeated, tag = "3")]
+    pub writes: ::prost::alloc::vec::Vec<WriteResult>,
+    /// The known leaders of the shards of the batch.
+    #[prost(message, repeated, tag = "4")]
+    pub leaders: ::prost::alloc::vec::Vec<Leader>,
+}
+/// The result of one write.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WriteResult {
+    /// Always set.
+    #[prost(oneof = "write_result::Result", tags = "1, 2, 3, 15")]
+    pub result: ::core::option::Option<write_result::Result>,
+}
+/// Nested message and enum types in `WriteResult`.
+pub mod write_result {
+    /// Always set.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        /// For `schedule`.
+        #[prost(message, tag = "1")]
+        Schedule(super::ScheduleResponse),
+        /// For `unschedule`.
+        #[prost(message, tag = "2")]
+        Unschedule(super::UnscheduleResponse),
+        /// For `cancel_job`.
+        #[prost(message, tag = "3")]
+        CancelJob(super::Job),
+        /// The write has failed. Its `outcome` says whether it may have taken effect.
+        #[prost(message, tag = "15")]
+        Failure(super::Failure),
+    }
+}
+/// Changes the waits of a `WaitForJobs`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WaitForJobsRequest {
+    /// New waits, at most 1000.
+    #[prost(message, repeated, tag = "1")]
+    pub waits: ::prost::alloc::vec::Vec<JobWait>,
+    /// The numbers of waits that need no result any more. The node removes them after it has added `waits`.
+    #[prost(uint64, repeated, tag = "2")]
+    pub withdrawn: ::prost::alloc::vec::Vec<u64>,
+}
+/// A wait for the end of one job.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobWait {
+    /// Names the wait within its call. It replaces an earlier wait with this number.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// The name of the stream.
+    #[prost(string, tag = "2")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
+    #[prost(string, tag = "4")]
+    pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// Required.
+    #[prost(message, optional, tag = "6")]
+    pub id: ::core::option::Option<EntryId>,
+}
+/// The waits that have ended since the last response.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WaitForJobsResponse {
+    /// In any order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<JobWaitResult>,
+    /// The known leaders of the shards of these jobs.
+    #[prost(message, repeated, tag = "2")]
+    pub leaders: ::prost::alloc::vec::Vec<Leader>,
+}
+/// How a wait has ended.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobWaitResult {
+    /// That of the wait.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// Always set.
+    #[prost(oneof = "job_wait_result::Result", tags = "2, 15")]
+    pub result: ::core::option::Option<job_wait_result::Result>,
+}
+/// Nested message and enum types in `JobWaitResult`.
+pub mod job_wait_result {
+    /// Always set.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        /// The job has ended or is unknown, or its group keeps no outcomes.
+        #[prost(message, tag = "2")]
+        Job(super::Job),
+        /// With the reason NOT_WATCHED, the node has no replica that keeps up: poll the job with `Groups.GetJobs`.
+        #[prost(message, tag = "15")]
+        Failure(super::Failure),
+    }
+}
+/// Generated client implementations.
+pub mod calls_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Lets the small calls and the waits of a client share a call that stays open.
+    #[derive(Debug, Clone)]
+    pub struct CallsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl CallsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> CallsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> CallsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            CallsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Runs batches of small reads and writes, of any streams. Each needs the same permissions as in a
+        /// call of its own. A batch gets one response as soon as it is done, so responses come in any order.
+        /// The node runs up to 16 batches of a call at once. If it ends the call with the outcome NONE, it
+        /// has not begun any batch that has no response.
+        pub async fn call_many(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::CallManyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::CallManyResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Calls/CallMany");
+            let mut req = request.into_streaming_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Calls", "CallMany"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// Reports the ends of jobs as they happen. Each wait gets one result, unless it is withdrawn. The
+        /// node may miss an end, for example if it loses its leader, so also read the jobs every few seconds.
+        /// The call ends when its requests have ended, and no wait is left.
+        pub async fn wait_for_jobs(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<
+                Message = super::WaitForJobsRequest,
+            >,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::WaitForJobsResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Calls/WaitForJobs",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Calls", "WaitForJobs"));
+            self.inner.streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod calls_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with CallsServer.
+    #[async_trait]
+    pub trait Calls: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the CallMany method.
+        type CallManyStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::CallManyResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs batches of small reads and writes, of any streams. Each needs the same permissions as in a
+        /// call of its own. A batch gets one response as soon as it is done, so responses come in any order.
+        /// The node runs up to 16 batches of a call at once. If it ends the call with the outcome NONE, it
+        /// has not begun any batch that has no response.
+        async fn call_many(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::CallManyRequest>>,
+        ) -> std::result::Result<tonic::Response<Self::CallManyStream>, tonic::Status>;
+        /// Server streaming response type for the WaitForJobs method.
+        type WaitForJobsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::WaitForJobsResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Reports the ends of jobs as they happen. Each wait gets one result, unless it is withdrawn. The
+        /// node may miss an end, for example if it loses its leader, so also read the jobs every few seconds.
+        /// The call ends when its requests have ended, and no wait is left.
+        async fn wait_for_jobs(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::WaitForJobsRequest>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::WaitForJobsStream>,
+            tonic::Status,
+        >;
+    }
+    /// Lets the small calls and the waits of a client share a call that stays open.
+    #[derive(Debug)]
+    pub struct CallsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> CallsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for CallsServer<T>
+    where
+        T: Calls,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/weir.v1.Calls/CallMany" => {
+                    #[allow(non_camel_case_types)]
+                    struct CallManySvc<T: Calls>(pub Arc<T>);
+                    impl<
+                        T: Calls,
+                    > tonic::server::StreamingService<super::CallManyRequest>
+                    for CallManySvc<T> {
+                        type Response = super::CallManyResponse;
+                        type ResponseStream = T::CallManyStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::CallManyRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Calls>::call_many(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CallManySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Calls/WaitForJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct WaitForJobsSvc<T: Calls>(pub Arc<T>);
+                    impl<
+                        T: Calls,
+                    > tonic::server::StreamingService<super::WaitForJobsRequest>
+                    for WaitForJobsSvc<T> {
+                        type Response = super::WaitForJobsResponse;
+                        type ResponseStream = T::WaitForJobsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::WaitForJobsRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Calls>::wait_for_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WaitForJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for CallsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "weir.v1.Calls";
+    impl<T> tonic::server::NamedService for CallsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// The request of `Status`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StatusRequest {}
+/// The response of `Status`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StatusResponse {
+    /// 32 hexadecimal digits.
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// The answering node.
+    #[prost(uint64, tag = "2")]
+    pub node_id: u64,
+    /// Whether every local shard has a leader, this node's replicas are caught up, and the node
+    /// reaches a majority of the nodes.
+    #[prost(bool, tag = "3")]
+    pub ready: bool,
+    /// All nodes of the cluster, this one included. Replaced nodes are left out.
+    #[prost(message, repeated, tag = "4")]
+    pub nodes: ::prost::alloc::vec::Vec<Node>,
+    /// The shards of which this node has a replica.
+    #[prost(message, repeated, tag = "5")]
+    pub shards: ::prost::alloc::vec::Vec<Shard>,
+    /// The id of the next node to join.
+    #[prost(uint64, tag = "6")]
+    pub node_id_next: u64,
+    /// The node's software version, `major.minor.patch`.
+    #[prost(string, tag = "7")]
+    pub version: ::prost::alloc::string::String,
+    /// The format that the cluster uses.
+    #[prost(uint32, tag = "8")]
+    pub format: u32,
+    /// The newest format that this node's version knows.
+    #[prost(uint32, tag = "9")]
+    pub format_known: u32,
+    /// The nodes that this node must reach before shards can have leaders, as text: `nodes 2, 3`.
+    /// Unset if it reaches enough.
+    #[prost(string, optional, tag = "10")]
+    pub waits_for: ::core::option::Option<::prost::alloc::string::String>,
+    /// Where every shard is; `shards` has only this node's replicas. If it is empty,
+    /// every node has every shard.
+    #[prost(message, repeated, tag = "11")]
+    pub placements: ::prost::alloc::vec::Vec<Placement>,
+    /// Whether each node is joining, active or leaving.
+    #[prost(message, repeated, tag = "12")]
+    pub node_states: ::prost::alloc::vec::Vec<NodeState>,
+    /// The replicas that each shard gets if there are enough nodes.
+    #[prost(uint32, tag = "13")]
+    pub replicas: u32,
+    /// The slots of every shard, ordered by shard. Empty from nodes that cannot split shards, and
+    /// until the node knows the cluster.
+    #[prost(message, repeated, tag = "14")]
+    pub slots: ::prost::alloc::vec::Vec<ShardSlots>,
+    /// Unset if no split is under way.
+    #[prost(message, optional, tag = "15")]
+    pub split: ::core::option::Option<Split>,
+    /// The standbys that have joined.
+    #[prost(message, repeated, tag = "16")]
+    pub standbys: ::prost::alloc::vec::Vec<Standby>,
+    /// The zone whose nodes lead while they can. Unset if none is preferred.
+    #[prost(string, optional, tag = "17")]
+    pub leader_zone: ::core::option::Option<::prost::alloc::string::String>,
+    /// The id of the cluster that has replaced this one. While it is set, this cluster accepts no writes.
+    #[prost(string, optional, tag = "18")]
+    pub successor_cluster_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// The former clusters that this one has replaced and fenced.
+    #[prost(string, repeated, tag = "19")]
+    pub fenced_cluster_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The request of `LiftFence`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LiftFenceRequest {}
+/// The response of `LiftFence`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LiftFenceResponse {
+    /// The cluster that had replaced this one. Unset if the node was not fenced.
+    #[prost(string, optional, tag = "1")]
+    pub successor_cluster_id: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The request of `DiagnosePeers`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnosePeersRequest {}
+/// The response of `DiagnosePeers`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiagnosePeersResponse {
+    /// The other nodes that have answered within a second.
+    #[prost(message, repeated, tag = "1")]
+    pub peers: ::prost::alloc::vec::Vec<PeerDiagnosis>,
+}
+/// What another node says of itself.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PeerDiagnosis {
+    /// The id of that node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// As `ready` of its Status.
+    #[prost(bool, tag = "2")]
+    pub ready: bool,
+    /// Its software version, `major.minor.patch`.
+    #[prost(string, tag = "3")]
+    pub version: ::prost::alloc::string::String,
+    /// As `problems` of its Diagnose.
+    #[prost(message, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// As `resources` of its Diagnose.
+    #[prost(message, optional, tag = "5")]
+    pub resources: ::core::option::Option<NodeResources>,
+}
+/// A node that has every shard and no vote.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Standby {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// It has every write that was acknowledged longer ago. Grows while it is silent. Unset if it is
+    /// not known to have caught up since it or the answering node has started.
+    #[prost(uint64, optional, tag = "2")]
+    pub lag_ms: ::core::option::Option<u64>,
+}
+/// The request of `Diagnose`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiagnoseRequest {}
+/// What one node sees wrong, and what it is copying.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Diagnosis {
+    /// The answering node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Empty if all is well. Causes come before their effects.
+    #[prost(message, repeated, tag = "2")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// The shards that this node is receiving.
+    #[prost(message, repeated, tag = "3")]
+    pub copies: ::prost::alloc::vec::Vec<ShardCopy>,
+    /// The figures of this node's archive.
+    #[prost(message, optional, tag = "4")]
+    pub archive: ::core::option::Option<ArchiveStatus>,
+    /// The nodes that have a zone.
+    #[prost(message, repeated, tag = "5")]
+    pub zones: ::prost::alloc::vec::Vec<NodeZone>,
+    /// This node's disk space and memory.
+    #[prost(message, optional, tag = "6")]
+    pub resources: ::core::option::Option<NodeResources>,
+}
+/// How much disk space and memory a node has left.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeResources {
+    /// The free space of its fullest volume.
+    #[prost(uint64, tag = "1")]
+    pub disk_free_bytes: u64,
+    /// The size of that volume; 0 if it is unknown.
+    #[prost(uint64, tag = "2")]
+    pub disk_size_bytes: u64,
+    /// The memory that its shards hold.
+    #[prost(uint64, tag = "3")]
+    pub state_memory_bytes: u64,
+    /// The most that they may hold; 0 if it is unknown.
+    #[prost(uint64, tag = "4")]
+    pub state_memory_limit_bytes: u64,
+}
+/// The zone of one node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeZone {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// The name of its zone.
+    #[prost(string, tag = "2")]
+    pub zone: ::prost::alloc::string::String,
+}
+/// The files in which the answering node keeps its older entries.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveStatus {
+    /// The number of files.
+    #[prost(uint64, tag = "1")]
+    pub files: u64,
+    /// Their size together.
+    #[prost(uint64, tag = "2")]
+    pub bytes_on_disk: u64,
+    /// The size of those entries before compression.
+    #[prost(uint64, tag = "3")]
+    pub entries_bytes: u64,
+    /// What the store has beyond its budget, while the node moves it to the archive.
+    #[prost(uint64, tag = "4")]
+    pub to_move_bytes: u64,
+}
+/// Something that an operator should act on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Problem {
+    /// A name such as `disk_full`, `clock` or `unreachable`. Later versions may add names.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The node at which to act. Unset if no single node is at fault.
+    #[prost(uint64, optional, tag = "2")]
+    pub node_id: ::core::option::Option<u64>,
+    /// Texts for people.
+    #[prost(string, tag = "3")]
+    pub cause: ::prost::alloc::string::String,
+    /// What an operator should do, as text.
+    #[prost(string, tag = "4")]
+    pub next_step: ::prost::alloc::string::String,
+}
+/// A shard that the answering node is receiving, for a move or a repair.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardCopy {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// Whether this is the meta group, which has no shard number.
+    #[prost(bool, tag = "2")]
+    pub meta: bool,
+    /// The node that sends the copy.
+    #[prost(uint64, tag = "3")]
+    pub from_node_id: u64,
+    /// Received so far.
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    /// Over the last 5 to 10 seconds.
+    #[prost(uint64, tag = "5")]
+    pub bytes_per_second: u64,
+}
+/// The slots that a shard owns, both ends included.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardSlots {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The lowest slot of the shard.
+    #[prost(uint32, tag = "2")]
+    pub first_slot: u32,
+    /// The highest slot of the shard.
+    #[prost(uint32, tag = "3")]
+    pub last_slot: u32,
+}
+/// A split that is under way.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Split {
+    /// The shard that is being split.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The shard that gets the upper slots.
+    #[prost(uint32, tag = "2")]
+    pub new_shard: u32,
+    /// The first slot of the new shard.
+    #[prost(uint32, tag = "3")]
+    pub slot: u32,
+    /// `copying`, `cancelling` or `finishing`.
+    #[prost(string, tag = "4")]
+    pub stage: ::prost::alloc::string::String,
+    /// The bytes that the answering node's replica has copied. 0 if the node has no replica.
+    #[prost(uint64, tag = "5")]
+    pub copied_bytes: u64,
+}
+/// The nodes that have a shard.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Placement {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// Whether this is the meta group, which has no shard number.
+    #[prost(bool, tag = "2")]
+    pub meta: bool,
+    /// The node that leads the shard, if one is known.
+    #[prost(uint64, optional, tag = "3")]
+    pub leader: ::core::option::Option<u64>,
+    /// The ids of the nodes whose replicas vote.
+    #[prost(uint64, repeated, tag = "4")]
+    pub voters: ::prost::alloc::vec::Vec<u64>,
+    /// The voters after a move that has begun or is about to. Empty if the shard stays where it is.
+    #[prost(uint64, repeated, tag = "5")]
+    pub moving_to: ::prost::alloc::vec::Vec<u64>,
+}
+/// The stage of one node in the cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeState {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// `joining`, `active`, `standby`, `drained`, `leaving` or `lost`.
+    #[prost(string, tag = "2")]
+    pub state: ::prost::alloc::string::String,
+}
+/// A node and the addresses at which it is reached, `host:port`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Node {
+    /// The node's id.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// Its address for Redis clients.
+    #[prost(string, tag = "2")]
+    pub resp: ::prost::alloc::string::String,
+    /// Its address for clients of Redis Cluster.
+    #[prost(string, tag = "3")]
+    pub resp_cluster: ::prost::alloc::string::String,
+    /// Its address for this API.
+    #[prost(string, tag = "4")]
+    pub grpc: ::prost::alloc::string::String,
+    /// Its address for other nodes.
+    #[prost(string, tag = "5")]
+    pub peer: ::prost::alloc::string::String,
+    /// Whether the answering node is connected to this node. Always true for the answering node
+    /// itself.
+    #[prost(bool, tag = "6")]
+    pub connected: bool,
+    /// How far this node's clock is ahead of the answering node's. Unset if unknown.
+    #[prost(sint64, optional, tag = "7")]
+    pub clock_offset_ms: ::core::option::Option<i64>,
+}
+/// The answering node's replica of one shard. Indices are positions in the shard's Raft log.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Shard {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    /// Whether this is the meta group, which keeps nodes and the shard map instead of streams.
+    #[prost(bool, tag = "2")]
+    pub meta: bool,
+    /// The leader's node id. Unset if the answering node knows no leader that it reaches and that has
+    /// a majority.
+    #[prost(uint64, optional, tag = "3")]
+    pub leader: ::core::option::Option<u64>,
+    /// The current Raft term.
+    #[prost(uint64, tag = "4")]
+    pub term: u64,
+    /// The index of this replica's last log entry.
+    #[prost(uint64, tag = "5")]
+    pub last_index: u64,
+    /// The index up to which the log is known to be committed.
+    #[prost(uint64, tag = "6")]
+    pub committed_index: u64,
+    /// The index up to which this replica has applied the log.
+    #[prost(uint64, tag = "7")]
+    pub applied_index: u64,
+    /// The last entry synced to this node's disk.
+    #[prost(uint64, tag = "8")]
+    pub synced_index: u64,
+    /// The entry at which a restart begins to replay the log.
+    #[prost(uint64, tag = "9")]
+    pub checkpoint_index: u64,
+    /// The ids of the nodes whose replicas vote.
+    #[prost(uint64, repeated, tag = "10")]
+    pub voters: ::prost::alloc::vec::Vec<u64>,
+    /// Set by the leader only.
+    #[prost(message, repeated, tag = "11")]
+    pub lags: ::prost::alloc::vec::Vec<Lag>,
+    /// The hash of the state at `applied_index`. Replicas with the same `applied_index` have the same
+    /// hash.
+    #[prost(fixed64, tag = "12")]
+    pub state_hash: u64,
+    /// For how long no leader has been known. Unset if there is one.
+    #[prost(uint64, optional, tag = "13")]
+    pub leaderless_ms: ::core::option::Option<u64>,
+    /// The number of keys in this replica. Unset by nodes that cannot split shards.
+    #[prost(uint64, optional, tag = "14")]
+    pub keys: ::core::option::Option<u64>,
+    /// How often scripts have used a key outside the slots of their declared keys, since this replica
+    /// was loaded. Such scripts work only while the cluster has one shard.
+    #[prost(uint64, tag = "15")]
+    pub cross_slot_uses: u64,
+}
+/// How many log entries a follower is behind its leader.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lag {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// How many log entries its replica is behind the leader's.
+    #[prost(uint64, tag = "2")]
+    pub entries: u64,
+}
+/// The request of `ReplaceNode`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceNodeRequest {
+    /// The lost node.
+    #[prost(uint64, tag = "1")]
+    pub old_node_id: u64,
+    /// The new node. Its id must be the `node_id_next` of Status. `connected` and `clock_offset_ms`
+    /// are ignored.
+    #[prost(message, optional, tag = "2")]
+    pub new_node: ::core::option::Option<Node>,
+}
+/// The request of `CheckNode`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckNodeRequest {
+    /// As for AddNode. Under another id than the `node_id_next` of Status, nothing is checked.
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<Node>,
+}
+/// The response of `CheckNode`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckNodeResponse {
+    /// Why the node is not reached yet, with the address. Unset if it is reached.
+    #[prost(string, optional, tag = "1")]
+    pub obstacle: ::core::option::Option<::prost::alloc::string::String>,
+    /// Nothing listens at its address, and it has not connected: it is probably not started.
+    #[prost(bool, tag = "2")]
+    pub is_silent: bool,
+}
+/// The request of `AddNode`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddNodeRequest {
+    /// Its id must be the `node_id_next` of Status. `connected` and `clock_offset_ms` are ignored.
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<Node>,
+    /// A living node that hands its replicas to the new one, and is then removed.
+    #[prost(uint64, optional, tag = "2")]
+    pub replaces_node_id: ::core::option::Option<u64>,
+}
+/// The request of `RemoveNode`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveNodeRequest {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+}
+/// The request of `DrainNode`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainNodeRequest {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Ends the drain: the node gets its share again.
+    #[prost(bool, tag = "2")]
+    pub undo: bool,
+}
+/// The request of `AddStandby`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddStandbyRequest {
+    /// As in AddNodeRequest.
+    #[prost(message, optional, tag = "1")]
+    pub node: ::core::option::Option<Node>,
+}
+/// The request of `SwitchVoters`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchVotersRequest {
+    /// All nodes that are to have votes.
+    #[prost(uint64, repeated, tag = "1")]
+    pub node_ids: ::prost::alloc::vec::Vec<u64>,
+}
+/// The request of `SetLeaderZone`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetLeaderZoneRequest {
+    /// The zone of a node with votes. Unset to prefer none.
+    #[prost(string, optional, tag = "1")]
+    pub zone: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// The request of `SetReplicas`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetReplicasRequest {
+    /// Odd, from 1 to 9.
+    #[prost(uint32, tag = "1")]
+    pub replicas: u32,
+}
+/// The response to a change of the nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeChange {}
+/// The request of `SplitShard`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitShardRequest {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The new shard gets the slots from this one to the shard's last. It must be one of the shard's
+    /// slots, and not the first.
+    #[prost(uint32, tag = "2")]
+    pub slot: u32,
+}
+/// The response of `SplitShard`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitShardResponse {
+    /// The shard that gets the upper slots.
+    #[prost(uint32, tag = "1")]
+    pub new_shard: u32,
+}
+/// The request of `CancelSplit`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelSplitRequest {}
+/// The response of `CancelSplit`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelSplitResponse {}
+/// The request of `Scrub`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubRequest {
+    /// Unset at the beginning.
+    #[prost(message, optional, tag = "1")]
+    pub from: ::core::option::Option<ScrubCursor>,
+}
+/// Where a scrub of the archive goes on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubCursor {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The last key that was checked in that shard.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub after: ::prost::bytes::Bytes,
+}
+/// The response of `Scrub`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubResponse {
+    /// Unset at the end.
+    #[prost(message, optional, tag = "1")]
+    pub next: ::core::option::Option<ScrubCursor>,
+    /// The bytes on disk that this call has read.
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    /// How many bytes a whole scrub checks.
+    #[prost(uint64, tag = "3")]
+    pub all_bytes: u64,
+    /// The paths on the node of the files in which this call has found damage.
+    #[prost(string, repeated, tag = "4")]
+    pub damaged_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The request of `WriteOff`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WriteOffRequest {
+    /// Makes all checks and lists the entries, but changes nothing.
+    #[prost(bool, tag = "1")]
+    pub dry_run: bool,
+}
+/// The response of `WriteOff`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WriteOffResponse {
+    /// The entries that were removed, or that a dry run would remove.
+    #[prost(message, repeated, tag = "1")]
+    pub lost: ::prost::alloc::vec::Vec<LostEntries>,
+}
+/// Consecutive entries of a stream.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LostEntries {
+    /// The name of the stream.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub stream: ::prost::bytes::Bytes,
+    /// The lowest id of the range.
+    #[prost(message, optional, tag = "2")]
+    pub first_id: ::core::option::Option<EntryId>,
+    /// The highest id of the range.
+    #[prost(message, optional, tag = "3")]
+    pub last_id: ::core::option::Option<EntryId>,
+    /// The number of entries in the range.
+    #[prost(uint64, tag = "4")]
+    pub count: u64,
+}
+/// The request of `LowerClock`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LowerClockRequest {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+}
+/// The response of `LowerClock`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LowerClockResponse {
+    /// 0 if the clock was not far ahead.
+    #[prost(uint64, tag = "1")]
+    pub lowered_ms: u64,
+}
+/// The request of `ListKeysAhead`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListKeysAheadRequest {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// 0 at the beginning.
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
+}
+/// The response of `ListKeysAhead`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListKeysAheadResponse {
+    /// How far the shard's clock is ahead of the nodes' clocks. 0 unless it is far ahead.
+    #[prost(uint64, tag = "1")]
+    pub ahead_ms: u64,
+    /// The Unix time of the shard's clock while it was ahead. 0 if it never was, or that time has come.
+    #[prost(uint64, tag = "2")]
+    pub wrong_ms: u64,
+    /// The keys of this page.
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<KeyAhead>,
+    /// 0 at the end.
+    #[prost(uint64, tag = "4")]
+    pub next: u64,
+}
+/// A key with a time that came from a clock that ran ahead.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyAhead {
+    /// The name of the key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// `id`, `expiry`, `pause` or `schedule`.
+    #[prost(string, tag = "2")]
+    pub time: ::prost::alloc::string::String,
+}
+/// The request of `FinishUpgrade`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishUpgradeRequest {}
+/// The response of `FinishUpgrade`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishUpgradeResponse {
+    /// The format that the cluster uses from now on.
+    #[prost(uint32, tag = "1")]
+    pub format: u32,
+}
+/// The progress of a replacement.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceNodeProgress {
+    /// The number of shards in which the old node is replaced. The meta group counts as one.
+    #[prost(uint32, tag = "1")]
+    pub shards_done: u32,
+    /// The number of shards, the meta group included.
+    #[prost(uint32, tag = "2")]
+    pub shards_total: u32,
+    /// The current step, as a text for people.
+    #[prost(string, tag = "3")]
+    pub message: ::prost::alloc::string::String,
+}
+/// The request of `SetUser`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetUserRequest {
+    /// The name of the user.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Rules of Redis's ACL, applied in order: `on`, `>password`, `%R~orders*`, `+@read`. They may
+    /// name only commands that Weir has.
+    #[prost(string, repeated, tag = "2")]
+    pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The response of `SetUser`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetUserResponse {}
+/// The request of `ListUsers`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUsersRequest {}
+/// The response of `ListUsers`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListUsersResponse {
+    /// All users.
+    #[prost(message, repeated, tag = "1")]
+    pub users: ::prost::alloc::vec::Vec<User>,
+}
+/// A user with its rules.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct User {
+    /// The name of the user.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The rules that would create this user. Passwords appear as hashes. Bytes that are not UTF-8
+    /// appear as U+FFFD.
+    #[prost(string, repeated, tag = "2")]
+    pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The request of `DeleteUser`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteUserRequest {
+    /// The name of the user.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+/// The response of `DeleteUser`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteUserResponse {
+    /// False if there was no such user.
+    #[prost(bool, tag = "1")]
+    pub deleted: bool,
+}
+/// The request of `ReportBackup`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportBackupRequest {}
+/// The response of `ReportBackup`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportBackupResponse {}
+/// The request of `BackupCluster`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupClusterRequest {}
+/// What a backup has beside its keys.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterData {
+    /// The settings of the whole cluster.
+    #[prost(message, repeated, tag = "1")]
+    pub settings: ::prost::alloc::vec::Vec<Setting>,
+    /// The name and the stored rules of each user.
+    #[prost(message, repeated, tag = "2")]
+    pub users: ::prost::alloc::vec::Vec<Part>,
+    /// Each prefix with defaults, and its stored limits.
+    #[prost(message, repeated, tag = "3")]
+    pub defaults: ::prost::alloc::vec::Vec<Part>,
+}
+/// A setting of the whole cluster.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Setting {
+    /// Its name, as in `CONFIG SET`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Its value.
+    #[prost(uint64, tag = "2")]
+    pub value: u64,
+}
+/// Stored data that a client only passes on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Part {
+    /// The name under which the value is stored.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    /// The stored bytes.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+}
+/// Consecutive parts of one key.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Piece {
+    /// The key to which the piece belongs.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// Its place among the key's pieces, from 0.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    /// Whether this is the last piece of the key.
+    #[prost(bool, tag = "3")]
+    pub last: bool,
+    /// The stored values.
+    #[prost(message, repeated, tag = "4")]
+    pub parts: ::prost::alloc::vec::Vec<Part>,
+}
+/// The request of `Backup`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupRequest {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The keys to return; empty for all.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// More keys, as text.
+    #[prost(string, repeated, tag = "4")]
+    pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of shards that the cluster had when the whole backup began, without the meta group.
+    /// The call is refused if a split has changed it, because the backup would lack keys. May be 0
+    /// only if no shard of the cluster was ever split.
+    #[prost(uint32, tag = "3")]
+    pub shards_count: u32,
+}
+/// A response of `Backup`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupResponse {
+    /// The next pieces of the shard.
+    #[prost(message, repeated, tag = "1")]
+    pub pieces: ::prost::alloc::vec::Vec<Piece>,
+    /// Set in the final message. Without it the shard is incomplete.
+    #[prost(bool, tag = "2")]
+    pub complete: bool,
+}
+/// The request of `BackupIncrement`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupIncrementRequest {
+    /// The number of the shard.
+    #[prost(uint32, tag = "1")]
+    pub shard: u32,
+    /// The keys to return; empty for all.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub streams: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// More keys, as text.
+    #[prost(string, repeated, tag = "5")]
+    pub streams_text: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in BackupRequest.
+    #[prost(uint32, tag = "3")]
+    pub shards_count: u32,
+    /// The fingerprints of the spans that the client has, one after the other. At most 1,000,000.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub known: ::prost::bytes::Bytes,
+}
+/// A response of `BackupIncrement`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupIncrementResponse {
+    /// The next items of the shard.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<BackupItem>,
+    /// Set in the final message. Without it the shard is incomplete.
+    #[prost(bool, tag = "2")]
+    pub complete: bool,
+}
+/// Each key is followed by its parts, single or in spans. In this order, they make its pieces.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupItem {
+    /// What the item is.
+    #[prost(oneof = "backup_item::Content", tags = "1, 2, 3")]
+    pub content: ::core::option::Option<backup_item::Content>,
+}
+/// Nested message and enum types in `BackupItem`.
+pub mod backup_item {
+    /// What the item is.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Content {
+        /// The key to which the following items belong.
+        #[prost(bytes, tag = "1")]
+        Key(::prost::bytes::Bytes),
+        /// A stored value of that key.
+        #[prost(message, tag = "2")]
+        Part(super::Part),
+        /// Consecutive blocks of that key.
+        #[prost(message, tag = "3")]
+        Span(super::BackupSpan),
+    }
+}
+/// Consecutive parts that never change.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupSpan {
+    /// 16 bytes. Equal fingerprints mean equal parts, under any key and in any cluster.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub fingerprint: ::prost::bytes::Bytes,
+    /// Empty if the request named the fingerprint.
+    #[prost(message, repeated, tag = "2")]
+    pub parts: ::prost::alloc::vec::Vec<Part>,
+}
+/// The request of `Restore`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreRequest {
+    /// A random number, the same in all requests of one restore.
+    #[prost(fixed64, tag = "1")]
+    pub attempt: u64,
+    /// At most 1,000. Under another key than in the backup, a stream loses its policies, retention and
+    /// expiry.
+    #[prost(message, repeated, tag = "2")]
+    pub pieces: ::prost::alloc::vec::Vec<Piece>,
+    /// Users, settings and defaults to add.
+    #[prost(message, optional, tag = "3")]
+    pub cluster: ::core::option::Option<ClusterData>,
+    /// Refuses the request if the cluster has any key.
+    #[prost(bool, tag = "4")]
+    pub only_if_empty: bool,
+}
+/// The response of `Restore`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreResponse {
+    /// The keys of the pieces that were left out because the key exists.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub existing: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// The request of `RecordRestore`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordRestoreRequest {
+    /// Unset to change nothing.
+    #[prost(message, optional, tag = "1")]
+    pub record: ::core::option::Option<RestoreRecord>,
+}
+/// The response of `RecordRestore`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordRestoreResponse {
+    /// Unset if none was ever set.
+    #[prost(message, optional, tag = "1")]
+    pub record: ::core::option::Option<RestoreRecord>,
+}
+/// What the cluster remembers of its last restore.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreRecord {
+    /// The id of the backup.
+    #[prost(fixed64, tag = "1")]
+    pub backup_id: u64,
+    /// A hash of the id of the backup's cluster.
+    #[prost(fixed64, tag = "2")]
+    pub cluster: u64,
+    /// Whether the restore adds the backup's users and settings.
+    #[prost(bool, tag = "3")]
+    pub adds_users: bool,
+    /// Whether all keys were sent.
+    #[prost(bool, tag = "4")]
+    pub finished: bool,
+}
+/// The request of `Vacuum`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VacuumRequest {
+    /// A random number, the same in all calls of one vacuum. A new one ends the vacuum before it.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+/// The response of `Vacuum`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VacuumResponse {
+    /// No node's files have a byte of what was removed before the first call.
+    #[prost(bool, tag = "1")]
+    pub done: bool,
+    /// The progress of each node, ordered by id.
+    #[prost(message, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeVacuum>,
+}
+/// How far one node is with a vacuum.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeVacuum {
+    /// The node's id.
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// What the node does.
+    #[prost(enumeration = "VacuumStage", tag = "2")]
+    pub stage: i32,
+    /// The bytes that the stage has written, or for the archive and the store those that are left.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Why the node is away or has failed, or what it waits for.
+    #[prost(string, tag = "4")]
+    pub cause: ::prost::alloc::string::String,
+}
+/// The stages of a node in a vacuum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum VacuumStage {
+    /// Never sent.
+    Unspecified = 0,
+    /// The node does not answer, and no other node begins meanwhile. After a restart it begins anew.
+    Away = 1,
+    /// The node has given up this vacuum, for example because it lacks the room.
+    Failed = 2,
+    /// The node checks its room.
+    Preparing = 3,
+    /// The node waits for its turn. It gets another one if it receives data from a peer afterwards.
+    Waiting = 4,
+    /// The node overwrites the deleted entries in its blocks.
+    Blocks = 5,
+    /// The node rewrites the files of its archive that have removed blocks.
+    Archive = 6,
+    /// The node replaces its store by a copy.
+    Store = 7,
+    /// The node deletes the old segments of its journal.
+    Journal = 8,
+    /// The node's files have no removed data.
+    Done = 9,
+}
+impl VacuumStage {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VACUUM_STAGE_UNSPECIFIED",
+            Self::Away => "VACUUM_STAGE_AWAY",
+            Self::Failed => "VACUUM_STAGE_FAILED",
+            Self::Preparing => "VACUUM_STAGE_PREPARING",
+            Self::Waiting => "VACUUM_STAGE_WAITING",
+            Self::Blocks => "VACUUM_STAGE_BLOCKS",
+            Self::Archive => "VACUUM_STAGE_ARCHIVE",
+            Self::Store => "VACUUM_STAGE_STORE",
+            Self::Journal => "VACUUM_STAGE_JOURNAL",
+            Self::Done => "VACUUM_STAGE_DONE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VACUUM_STAGE_UNSPECIFIED" => Some(Self::Unspecified),
+            "VACUUM_STAGE_AWAY" => Some(Self::Away),
+            "VACUUM_STAGE_FAILED" => Some(Self::Failed),
+            "VACUUM_STAGE_PREPARING" => Some(Self::Preparing),
+            "VACUUM_STAGE_WAITING" => Some(Self::Waiting),
+            "VACUUM_STAGE_BLOCKS" => Some(Self::Blocks),
+            "VACUUM_STAGE_ARCHIVE" => Some(Self::Archive),
+            "VACUUM_STAGE_STORE" => Some(Self::Store),
+            "VACUUM_STAGE_JOURNAL" => Some(Self::Journal),
+            "VACUUM_STAGE_DONE" => Some(Self::Done),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod cluster_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Administers the cluster: its status, nodes, shards, users and backups.
+    #[derive(Debug, Clone)]
+    pub struct ClusterClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ClusterClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ClusterClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ClusterClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ClusterClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns one node's view of itself, its peers and its replicas. For the whole cluster, call
+        /// every node. Hashing takes time in proportion to the keys. With the metadata `weir-brief`, the
+        /// hashes are 0, and moves appear only once they have begun.
+        pub async fn status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StatusRequest>,
+        ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Status");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Status"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the problems that one node sees, each with its node, cause and next step, and the
+        /// copies that it is receiving. A node that is cut off takes the others for unreachable: `weir  status` calls every node, and compares their answers.
+        pub async fn diagnose(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Diagnose");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Diagnose"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns what the other nodes say of themselves, for a client that can reach only this one.
+        pub async fn diagnose_peers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiagnosePeersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiagnosePeersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/DiagnosePeers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "DiagnosePeers"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lifts the fence that `weir promote --fence` has put on this cluster, for good. The called node
+        /// tells the others. May be repeated safely.
+        pub async fn lift_fence(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LiftFenceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LiftFenceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/LiftFence",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "LiftFence"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks that a new node and the members reach each other, and changes nothing. Fails with
+        /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
+        /// fail in the same way. They admit a node that does not run yet, but it joins only once the
+        /// check passes.
+        pub async fn check_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/CheckNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "CheckNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Replaces a lost node by a new one in every shard. The new node must be running with an empty
+        /// data directory. Writes continue meanwhile. The stream ends when no shard has the old node as a
+        /// member. After an interruption, repeat the call with the same arguments.
+        pub async fn replace_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplaceNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ReplaceNodeProgress>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/ReplaceNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "ReplaceNode"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Admits a new node, which must start with an empty data directory. This method and the next
+        /// three return when the change is recorded, and may be repeated safely. The shards move in the
+        /// background: see `placements` of Status.
+        pub async fn add_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddNodeRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/AddNode");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "AddNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Moves a node's replicas to other nodes. The node then stops. Refused if that would cost a
+        /// majority, or leave fewer nodes than a shard has replicas.
+        pub async fn remove_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RemoveNodeRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/RemoveNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "RemoveNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Moves a node's leaderships away, then the replicas that other nodes can take. Refused if the
+        /// nodes that are neither drained nor down would be no majority.
+        pub async fn drain_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DrainNodeRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/DrainNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "DrainNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets the number of replicas of each shard.
+        pub async fn set_replicas(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetReplicasRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/SetReplicas",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "SetReplicas"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// As AddNode, for a node that gets every shard and no vote.
+        pub async fn add_standby(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddStandbyRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/AddStandby",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "AddStandby"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
+        /// recorded, and may be repeated safely.
+        pub async fn switch_voters(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SwitchVotersRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/SwitchVoters",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "SwitchVoters"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets the zone whose nodes lead while they can.
+        pub async fn set_leader_zone(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetLeaderZoneRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/SetLeaderZone",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "SetLeaderZone"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
+        /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
+        /// while the shard moves, and while another split is under way.
+        pub async fn split_shard(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SplitShardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SplitShardResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/SplitShard",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "SplitShard"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Cancels the split that is under way, unless its shard has been cut. Returns when the request is
+        /// recorded: see `split` and `slots` of Status.
+        pub async fn cancel_split(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelSplitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelSplitResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/CancelSplit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "CancelSplit"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reads the next few megabytes of the called node's archive from its disk, and checks them. Repeat
+        /// the call with `next` until that is unset. The node repairs the damage from other replicas.
+        pub async fn scrub(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScrubRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Scrub");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Scrub"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes the entries that the called node has lost, and every other replica too, so that their
+        /// streams and shards work again. Refused unless every replica confirms
+        /// the loss. For the whole cluster, call every node. May be repeated safely.
+        pub async fn write_off(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WriteOffRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::WriteOffResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/WriteOff");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "WriteOff"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
+        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
+        /// format 18.
+        pub async fn vacuum(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VacuumRequest>,
+        ) -> std::result::Result<tonic::Response<super::VacuumResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Vacuum");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Vacuum"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
+        /// of deliveries, retries and the like to the present. May be repeated safely.
+        pub async fn lower_clock(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LowerClockRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LowerClockResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/LowerClock",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "LowerClock"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the keys with times that LowerClock leaves as they are, before or after it. Repeat the call
+        /// with `next` until that is 0.
+        pub async fn list_keys_ahead(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListKeysAheadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListKeysAheadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/ListKeysAhead",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "ListKeysAhead"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
+        /// node can return to an earlier version. Refused while a member runs an earlier version or does
+        /// not answer. If the upgrade to the previous release was never finished, it finishes that one.
+        /// May be repeated safely.
+        pub async fn finish_upgrade(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinishUpgradeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishUpgradeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/FinishUpgrade",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "FinishUpgrade"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Creates or changes a user, as `ACL SETUSER` does. When the call returns, no node serves a
+        /// client by the old rules.
+        pub async fn set_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/SetUser");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "SetUser"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns all users, by name.
+        pub async fn list_users(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListUsersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUsersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/ListUsers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "ListUsers"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes a user, and ends its connections and calls.
+        pub async fn delete_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/DeleteUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "DeleteUser"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns what a backup has beside its keys.
+        pub async fn backup_cluster(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupClusterRequest>,
+        ) -> std::result::Result<tonic::Response<super::ClusterData>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/BackupCluster",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "BackupCluster"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the keys of a shard as of one moment, with every write that was acknowledged before
+        /// the call. The called node must have a replica of it. Refused while a split is under way.
+        pub async fn backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BackupResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Backup");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Backup"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// As Backup, but history that the client has from an earlier call is neither read nor sent.
+        pub async fn backup_increment(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupIncrementRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BackupIncrementResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/BackupIncrement",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "BackupIncrement"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Says that a backup of all keys is safely stored. Metrics and console show the time.
+        pub async fn report_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReportBackupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/ReportBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "ReportBackup"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
+        /// replaces one that exists. After an error, some of the pieces may have been restored.
+        pub async fn restore(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Cluster/Restore");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Cluster", "Restore"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets or returns what the cluster knows of its last restore of a whole backup. `weir restore`
+        /// continues by it.
+        pub async fn record_restore(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RecordRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecordRestoreResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Cluster/RecordRestore",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("weir.v1.Cluster", "RecordRestore"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod cluster_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ClusterServer.
+    #[async_trait]
+    pub trait Cluster: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns one node's view of itself, its peers and its replicas. For the whole cluster, call
+        /// every node. Hashing takes time in proportion to the keys. With the metadata `weir-brief`, the
+        /// hashes are 0, and moves appear only once they have begun.
+        async fn status(
+            &self,
+            request: tonic::Request<super::StatusRequest>,
+        ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
+        /// Returns the problems that one node sees, each with its node, cause and next step, and the
+        /// copies that it is receiving. A node that is cut off takes the others for unreachable: `weir  status` calls every node, and compares their answers.
+        async fn diagnose(
+            &self,
+            request: tonic::Request<super::DiagnoseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status>;
+        /// Returns what the other nodes say of themselves, for a client that can reach only this one.
+        async fn diagnose_peers(
+            &self,
+            request: tonic::Request<super::DiagnosePeersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiagnosePeersResponse>,
+            tonic::Status,
+        >;
+        /// Lifts the fence that `weir promote --fence` has put on this cluster, for good. The called node
+        /// tells the others. May be repeated safely.
+        async fn lift_fence(
+            &self,
+            request: tonic::Request<super::LiftFenceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LiftFenceResponse>,
+            tonic::Status,
+        >;
+        /// Checks that a new node and the members reach each other, and changes nothing. Fails with
+        /// `UNREACHABLE_ADDRESS` if the node runs and an address does not work. AddNode and ReplaceNode
+        /// fail in the same way. They admit a node that does not run yet, but it joins only once the
+        /// check passes.
+        async fn check_node(
+            &self,
+            request: tonic::Request<super::CheckNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckNodeResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the ReplaceNode method.
+        type ReplaceNodeStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ReplaceNodeProgress, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Replaces a lost node by a new one in every shard. The new node must be running with an empty
+        /// data directory. Writes continue meanwhile. The stream ends when no shard has the old node as a
+        /// member. After an interruption, repeat the call with the same arguments.
+        async fn replace_node(
+            &self,
+            request: tonic::Request<super::ReplaceNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ReplaceNodeStream>,
+            tonic::Status,
+        >;
+        /// Admits a new node, which must start with an empty data directory. This method and the next
+        /// three return when the change is recorded, and may be repeated safely. The shards move in the
+        /// background: see `placements` of Status.
+        async fn add_node(
+            &self,
+            request: tonic::Request<super::AddNodeRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Moves a node's replicas to other nodes. The node then stops. Refused if that would cost a
+        /// majority, or leave fewer nodes than a shard has replicas.
+        async fn remove_node(
+            &self,
+            request: tonic::Request<super::RemoveNodeRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Moves a node's leaderships away, then the replicas that other nodes can take. Refused if the
+        /// nodes that are neither drained nor down would be no majority.
+        async fn drain_node(
+            &self,
+            request: tonic::Request<super::DrainNodeRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Sets the number of replicas of each shard.
+        async fn set_replicas(
+            &self,
+            request: tonic::Request<super::SetReplicasRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// As AddNode, for a node that gets every shard and no vote.
+        async fn add_standby(
+            &self,
+            request: tonic::Request<super::AddStandbyRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Gives the votes to these nodes, however few. All others become standbys. Returns when that is
+        /// recorded, and may be repeated safely.
+        async fn switch_voters(
+            &self,
+            request: tonic::Request<super::SwitchVotersRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Sets the zone whose nodes lead while they can.
+        async fn set_leader_zone(
+            &self,
+            request: tonic::Request<super::SetLeaderZoneRequest>,
+        ) -> std::result::Result<tonic::Response<super::NodeChange>, tonic::Status>;
+        /// Begins to split a shard in two, while clients go on. Returns when the split is recorded: see
+        /// `split` and `slots` of Status. May be repeated safely, also after the split has ended. Refused
+        /// while the shard moves, and while another split is under way.
+        async fn split_shard(
+            &self,
+            request: tonic::Request<super::SplitShardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SplitShardResponse>,
+            tonic::Status,
+        >;
+        /// Cancels the split that is under way, unless its shard has been cut. Returns when the request is
+        /// recorded: see `split` and `slots` of Status.
+        async fn cancel_split(
+            &self,
+            request: tonic::Request<super::CancelSplitRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelSplitResponse>,
+            tonic::Status,
+        >;
+        /// Reads the next few megabytes of the called node's archive from its disk, and checks them. Repeat
+        /// the call with `next` until that is unset. The node repairs the damage from other replicas.
+        async fn scrub(
+            &self,
+            request: tonic::Request<super::ScrubRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status>;
+        /// Removes the entries that the called node has lost, and every other replica too, so that their
+        /// streams and shards work again. Refused unless every replica confirms
+        /// the loss. For the whole cluster, call every node. May be repeated safely.
+        async fn write_off(
+            &self,
+            request: tonic::Request<super::WriteOffRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::WriteOffResponse>,
+            tonic::Status,
+        >;
+        /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
+        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
+        /// format 18.
+        async fn vacuum(
+            &self,
+            request: tonic::Request<super::VacuumRequest>,
+        ) -> std::result::Result<tonic::Response<super::VacuumResponse>, tonic::Status>;
+        /// Sets a shard's clock back to that of the nodes, if it is far ahead. The shard then sets the times
+        /// of deliveries, retries and the like to the present. May be repeated safely.
+        async fn lower_clock(
+            &self,
+            request: tonic::Request<super::LowerClockRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LowerClockResponse>,
+            tonic::Status,
+        >;
+        /// Lists the keys with times that LowerClock leaves as they are, before or after it. Repeat the call
+        /// with `next` until that is 0.
+        async fn list_keys_ahead(
+            &self,
+            request: tonic::Request<super::ListKeysAheadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListKeysAheadResponse>,
+            tonic::Status,
+        >;
+        /// Enables the newest format that the called node knows, in the replicated log too. Afterwards no
+        /// node can return to an earlier version. Refused while a member runs an earlier version or does
+        /// not answer. If the upgrade to the previous release was never finished, it finishes that one.
+        /// May be repeated safely.
+        async fn finish_upgrade(
+            &self,
+            request: tonic::Request<super::FinishUpgradeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishUpgradeResponse>,
+            tonic::Status,
+        >;
+        /// Creates or changes a user, as `ACL SETUSER` does. When the call returns, no node serves a
+        /// client by the old rules.
+        async fn set_user(
+            &self,
+            request: tonic::Request<super::SetUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetUserResponse>, tonic::Status>;
+        /// Returns all users, by name.
+        async fn list_users(
+            &self,
+            request: tonic::Request<super::ListUsersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUsersResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a user, and ends its connections and calls.
+        async fn delete_user(
+            &self,
+            request: tonic::Request<super::DeleteUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteUserResponse>,
+            tonic::Status,
+        >;
+        /// Returns what a backup has beside its keys.
+        async fn backup_cluster(
+            &self,
+            request: tonic::Request<super::BackupClusterRequest>,
+        ) -> std::result::Result<tonic::Response<super::ClusterData>, tonic::Status>;
+        /// Server streaming response type for the Backup method.
+        type BackupStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::BackupResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns the keys of a shard as of one moment, with every write that was acknowledged before
+        /// the call. The called node must have a replica of it. Refused while a split is under way.
+        async fn backup(
+            &self,
+            request: tonic::Request<super::BackupRequest>,
+        ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
+        /// Server streaming response type for the BackupIncrement method.
+        type BackupIncrementStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::BackupIncrementResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// As Backup, but history that the client has from an earlier call is neither read nor sent.
+        async fn backup_increment(
+            &self,
+            request: tonic::Request<super::BackupIncrementRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::BackupIncrementStream>,
+            tonic::Status,
+        >;
+        /// Says that a backup of all keys is safely stored. Metrics and console show the time.
+        async fn report_backup(
+            &self,
+            request: tonic::Request<super::ReportBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReportBackupResponse>,
+            tonic::Status,
+        >;
+        /// Restores pieces in order, then users and settings. A key appears with its last piece, and never
+        /// replaces one that exists. After an error, some of the pieces may have been restored.
+        async fn restore(
+            &self,
+            request: tonic::Request<super::RestoreRequest>,
+        ) -> std::result::Result<tonic::Response<super::RestoreResponse>, tonic::Status>;
+        /// Sets or returns what the cluster knows of its last restore of a whole backup. `weir restore`
+        /// continues by it.
+        async fn record_restore(
+            &self,
+            request: tonic::Request<super::RecordRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RecordRestoreResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Administers the cluster: its status, nodes, shards, users and backups.
+    #[derive(Debug)]
+    pub struct ClusterServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ClusterServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ClusterServer<T>
+    where
+        T: Cluster,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/weir.v1.Cluster/Status" => {
+                    #[allow(non_camel_case_types)]
+                    struct StatusSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::StatusRequest>
+                    for StatusSvc<T> {
+                        type Response = super::StatusResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StatusRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::status(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/Diagnose" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiagnoseSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::DiagnoseRequest>
+                    for DiagnoseSvc<T> {
+                        type Response = super::Diagnosis;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiagnoseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::diagnose(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiagnoseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/DiagnosePeers" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiagnosePeersSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::DiagnosePeersRequest>
+                    for DiagnosePeersSvc<T> {
+                        type Response = super::DiagnosePeersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiagnosePeersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::diagnose_peers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiagnosePeersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/LiftFence" => {
+                    #[allow(non_camel_case_types)]
+                    struct LiftFenceSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::LiftFenceRequest>
+                    for LiftFenceSvc<T> {
+                        type Response = super::LiftFenceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LiftFenceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::lift_fence(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LiftFenceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/CheckNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckNodeSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::CheckNodeRequest>
+                    for CheckNodeSvc<T> {
+                        type Response = super::CheckNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::check_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/ReplaceNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReplaceNodeSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<super::ReplaceNodeRequest>
+                    for ReplaceNodeSvc<T> {
+                        type Response = super::ReplaceNodeProgress;
+                        type ResponseStream = T::ReplaceNodeStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReplaceNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::replace_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReplaceNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/AddNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddNodeSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::AddNodeRequest>
+                    for AddNodeSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::add_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/RemoveNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveNodeSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::RemoveNodeRequest>
+                    for RemoveNodeSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RemoveNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::remove_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/DrainNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct DrainNodeSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::DrainNodeRequest>
+                    for DrainNodeSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DrainNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::drain_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DrainNodeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SetReplicas" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetReplicasSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SetReplicasRequest>
+                    for SetReplicasSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetReplicasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::set_replicas(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetReplicasSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/AddStandby" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddStandbySvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::AddStandbyRequest>
+                    for AddStandbySvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddStandbyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::add_standby(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddStandbySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SwitchVoters" => {
+                    #[allow(non_camel_case_types)]
+                    struct SwitchVotersSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SwitchVotersRequest>
+                    for SwitchVotersSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SwitchVotersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::switch_voters(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SwitchVotersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SetLeaderZone" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetLeaderZoneSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SetLeaderZoneRequest>
+                    for SetLeaderZoneSvc<T> {
+                        type Response = super::NodeChange;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetLeaderZoneRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::set_leader_zone(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetLeaderZoneSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SplitShard" => {
+                    #[allow(non_camel_case_types)]
+                    struct SplitShardSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::SplitShardRequest>
+                    for SplitShardSvc<T> {
+                        type Response = super::SplitShardResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SplitShardRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::split_shard(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SplitShardSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/CancelSplit" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelSplitSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::CancelSplitRequest>
+                    for CancelSplitSvc<T> {
+                        type Response = super::CancelSplitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelSplitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::cancel_split(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelSplitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/Scrub" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScrubSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::ScrubRequest>
+                    for ScrubSvc<T> {
+                        type Response = super::ScrubResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScrubRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::scrub(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScrubSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/WriteOff" => {
+                    #[allow(non_camel_case_types)]
+                    struct WriteOffSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::WriteOffRequest>
+                    for WriteOffSvc<T> {
+                        type Response = super::WriteOffResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WriteOffRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::write_off(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WriteOffSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/Vacuum" => {
+                    #[allow(non_camel_case_types)]
+                    struct VacuumSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::VacuumRequest>
+                    for VacuumSvc<T> {
+                        type Response = super::VacuumResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VacuumRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::vacuum(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VacuumSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/LowerClock" => {
+                    #[allow(non_camel_case_types)]
+                    struct LowerClockSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::LowerClockRequest>
+                    for LowerClockSvc<T> {
+                        type Response = super::LowerClockResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LowerClockRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::lower_clock(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LowerClockSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/ListKeysAhead" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListKeysAheadSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ListKeysAheadRequest>
+                    for ListKeysAheadSvc<T> {
+                        type Response = super::ListKeysAheadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListKeysAheadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::list_keys_ahead(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListKeysAheadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/FinishUpgrade" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinishUpgradeSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::FinishUpgradeRequest>
+                    for FinishUpgradeSvc<T> {
+                        type Response = super::FinishUpgradeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinishUpgradeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::finish_upgrade(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinishUpgradeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/SetUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetUserSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::SetUserRequest>
+                    for SetUserSvc<T> {
+                        type Response = super::SetUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::set_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/ListUsers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListUsersSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::ListUsersRequest>
+                    for ListUsersSvc<T> {
+                        type Response = super::ListUsersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListUsersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::list_users(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListUsersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/DeleteUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteUserSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::DeleteUserRequest>
+                    for DeleteUserSvc<T> {
+                        type Response = super::DeleteUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::delete_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/BackupCluster" => {
+                    #[allow(non_camel_case_types)]
+                    struct BackupClusterSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::BackupClusterRequest>
+                    for BackupClusterSvc<T> {
+                        type Response = super::ClusterData;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupClusterRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::backup_cluster(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BackupClusterSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/Backup" => {
+                    #[allow(non_camel_case_types)]
+                    struct BackupSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<super::BackupRequest>
+                    for BackupSvc<T> {
+                        type Response = super::BackupResponse;
+                        type ResponseStream = T::BackupStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BackupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/BackupIncrement" => {
+                    #[allow(non_camel_case_types)]
+                    struct BackupIncrementSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::ServerStreamingService<
+                        super::BackupIncrementRequest,
+                    > for BackupIncrementSvc<T> {
+                        type Response = super::BackupIncrementResponse;
+                        type ResponseStream = T::BackupIncrementStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupIncrementRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::backup_increment(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BackupIncrementSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/ReportBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportBackupSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::ReportBackupRequest>
+                    for ReportBackupSvc<T> {
+                        type Response = super::ReportBackupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportBackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::report_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportBackupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/Restore" => {
+                    #[allow(non_camel_case_types)]
+                    struct RestoreSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::RestoreRequest>
+                    for RestoreSvc<T> {
+                        type Response = super::RestoreResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RestoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::restore(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RestoreSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Cluster/RecordRestore" => {
+                    #[allow(non_camel_case_types)]
+                    struct RecordRestoreSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::RecordRestoreRequest>
+                    for RecordRestoreSvc<T> {
+                        type Response = super::RecordRestoreResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RecordRestoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::record_restore(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RecordRestoreSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ClusterServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "weir.v1.Cluster";
+    impl<T> tonic::server::NamedService for ClusterServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -32,10 +32,11 @@ impl Waits {
                 SubscriptionChange::Remove { id } => drop(self.open.remove(&id)),
             }
         }
-        for (_, woken) in self.open.values_mut().filter(|(query, _)| state.is_ready(query)) {
+        for (query, woken) in self.open.values_mut().filter(|(query, _)| state.is_ready(query)) {
             if let Some(woken) = woken.take() {
+                let is_for_job = matches!(query, Query::Jobs { .. });
                 // The read may have ended.
-                let _ = woken.send(Wake::Hint);
+                let _ = woken.send(if is_for_job { Wake::Applied } else { Wake::Hint });
             }
         }
     }

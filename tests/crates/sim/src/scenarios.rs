@@ -18,6 +18,7 @@ mod failover;
 mod full_disks;
 mod histories;
 mod idempotence;
+mod job_waits;
 mod large_replies;
 mod load;
 mod lost_blocks;

@@ -36,7 +36,7 @@ pub(crate) fn committed(name: &str, owner: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(owner).join("src/generated").join(name)
 }
 
-/// Compiles the public protos below `root`, in the order `types`, `streams`, `reads`, `groups`, `cluster`.
+/// Compiles the public protos below `root`, in the order `types`, `streams`, `reads`, `groups`, `cluster`, `calls`.
 pub(crate) fn public_files(root: &Path) -> Result<Vec<FileDescriptorProto>, Box<dyn Error>> {
     let mut files = Vec::new();
     collect(&root.join("weir/v1"), &mut files)?;

@@ -27,10 +27,12 @@
 //!   missed it.
 //!
 //! A read without a group changes nothing, so it waits at the node's own replica (`own_replica`) while that keeps up.
+//! So does a wait for the end of a job. The leader never gets such a wait: without a replica, its client polls.
 //!
 //! Waits are not in the log. The leader keeps those of a node under an *epoch*. When it is lost or has
 //! forgotten them, the node sends them again under the next epoch, and voids its standing reads.
 
+mod by_job;
 mod leader;
 pub mod message;
 mod node;

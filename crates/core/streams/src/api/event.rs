@@ -56,6 +56,18 @@ pub enum Event {
     ExpirySet { key: Bytes },
     /// The key no longer has an expiry.
     Persisted { key: Bytes },
+    /// Made from [`Applied::ended_jobs`](crate::Applied::ended_jobs). No command records it as an event, since events
+    /// count towards the budget of a log entry, on which the replicas of all versions must agree.
+    JobsEnded(EndedJobs),
+}
+
+/// Jobs for which a client may be waiting, and which have probably ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EndedJobs {
+    pub key: Bytes,
+    /// `None` if their entries were deleted, which concerns every group.
+    pub group: Option<Bytes>,
+    pub ids: Vec<EntryId>,
 }
 
 impl Event {
@@ -84,7 +96,13 @@ impl Event {
             | Self::RenamedTo { key }
             | Self::Copied { key }
             | Self::ExpirySet { key }
-            | Self::Persisted { key } => key,
+            | Self::Persisted { key }
+            | Self::JobsEnded(EndedJobs { key, .. }) => key,
         }
+    }
+
+    /// The key whose blocked reads the event may concern.
+    pub fn key_for_readers(&self) -> Option<&Bytes> {
+        (!matches!(self, Self::JobsEnded(_))).then(|| self.key())
     }
 }

@@ -1,12 +1,13 @@
 //! The context in which a command is applied: the state, the stored blocks, the time and the
 //! events.
 
+use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::activity::Activity;
 use crate::api::command::Stamp;
 use crate::api::error::Stop;
-use crate::api::event::Event;
+use crate::api::event::{EndedJobs, Event};
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::losses::Losses;
@@ -45,6 +46,16 @@ impl ApplyContext<'_> {
     pub(super) fn note_trimmed(&mut self, key: &Bytes, count: u64) {
         self.events.push(Event::Trimmed { key: key.clone() });
         self.state.running.handled_items += count;
+    }
+
+    /// Notes that entries were deleted by id. `ids` may name others, too.
+    pub(super) fn note_deletion(&mut self, key: &Bytes, ids: &[EntryId]) {
+        self.events.push(Event::Deleted { key: key.clone() });
+        // Only a group with a policy can keep outcomes, and so have waits.
+        if self.losses(key) != Losses::Ignored {
+            let ended = EndedJobs { key: key.clone(), group: None, ids: ids.to_vec() };
+            self.state.running.ended_jobs.push(ended);
+        }
     }
 
     /// Whether removals from a stream are counted. A stream without upkeep has no group with a

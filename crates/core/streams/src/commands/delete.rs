@@ -4,7 +4,6 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::error::Fault;
-use crate::api::event::Event;
 use crate::api::reply::Reply;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::losses::Losses;
@@ -22,7 +21,7 @@ impl ApplyContext<'_> {
             deleted += u64::from(stream.delete_id(self.blocks, *id, losses)?);
         }
         if deleted > 0 {
-            self.events.push(Event::Deleted { key: key.clone() });
+            self.note_deletion(key, ids);
             self.state.note_dirty_bytes(dirty::DELETED_ENTRY_BYTES * ids.len());
         }
         Ok(Reply::Count(deleted))

@@ -10,6 +10,7 @@ use super::context::{ApplyContext, Outcome};
 use crate::api::controls::ObstacleKind;
 use crate::api::delivery::cut_text;
 use crate::api::error::Fault;
+use crate::api::event::EndedJobs;
 use crate::api::jobs::{End, JobResult};
 use crate::api::limits::{
     EXPIRED_OUTCOMES_MAX, OUTCOME_INLINE_BYTES_MAX, OUTCOMES_MAX, RECORDED_OUTCOMES_MAX,
@@ -61,6 +62,9 @@ impl ApplyContext<'_> {
             self.wake_readers(key, name);
         }
         let Some(&last) = effects.outcomes.keys().next_back() else { return Ok(()) };
+        let ids = effects.outcomes.keys().copied().collect();
+        let ended = EndedJobs { key: key.clone(), group: Some(name.clone()), ids };
+        self.state.running.ended_jobs.push(ended);
         let ends = self.find_group(key, name).and_then(|group| Ends::of(group, effects.outcomes));
         ends.map_or(Ok(()), |ends| self.record(key, name, ends, last))
     }

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::command::References;
 use crate::api::error::Fault;
-use crate::api::event::Event;
 use crate::api::jobs::JobResult;
 use crate::api::reply::{Deleted, Reply};
 use crate::data::blocks::block::Blocks;
@@ -40,7 +39,7 @@ impl ApplyContext<'_> {
             done.push(stream.delete_with(blocks, *id, references, losses)?);
         }
         waiting.iter().for_each(|name| self.wake_readers(key, name));
-        self.note_deleted(key, ids.len(), done.contains(&Deleted::Done));
+        self.note_deleted(key, ids, done.contains(&Deleted::Done));
         Ok(Reply::Deleted(done))
     }
 
@@ -86,7 +85,7 @@ impl ApplyContext<'_> {
             });
         }
         self.count(key, group, Activity::of_acknowledgements(effects.ended_count));
-        self.note_deleted(key, ids.len(), any);
+        self.note_deleted(key, ids, any);
         if effects.ended_count > 0 || effects.wakes_readers {
             waiting.iter().for_each(|name| self.wake_readers(key, name));
         }
@@ -94,10 +93,10 @@ impl ApplyContext<'_> {
         Ok(Reply::Deleted(done))
     }
 
-    fn note_deleted(&mut self, key: &Bytes, named: usize, any: bool) {
-        self.state.note_dirty_bytes(dirty::DELETED_ENTRY_BYTES * named);
+    fn note_deleted(&mut self, key: &Bytes, named: &[EntryId], any: bool) {
+        self.state.note_dirty_bytes(dirty::DELETED_ENTRY_BYTES * named.len());
         if any {
-            self.events.push(Event::Deleted { key: key.clone() });
+            self.note_deletion(key, named);
         }
     }
 }

@@ -49,8 +49,8 @@ impl Deliverable {
 
 impl State {
     /// Whether a blocked read would now deliver an entry or be refused. Queries other than
-    /// [`Query::Read`] and [`Query::WouldDeliver`] never block. A group read of an evicted stream
-    /// counts as ready.
+    /// [`Query::Read`], [`Query::WouldDeliver`] and [`Query::Jobs`] never block. A group read of an evicted stream
+    /// counts as ready. A wait for jobs is ready only if it would certainly end.
     pub fn is_ready(&self, query: &Query) -> bool {
         self.is_ready_at(self.clock, query)
     }
@@ -70,8 +70,24 @@ impl State {
             Query::WouldDeliver(read) => {
                 self.names_evicted(read) || would_deliver(view, read) != Ok(false)
             }
+            Query::Jobs { key, group, ids } => match view.listed(key) {
+                Some(Listed::Loaded(key)) if let Some(stream) = key.stream() => {
+                    let now_ms = self.clock.max(stamp).now_ms;
+                    let group = stream.groups.get(group).filter(|it| it.meta.outcomes.is_some());
+                    group.is_none_or(|it| {
+                        ids.iter().any(|id| stream.has_left(it, self.rules, now_ms, *id))
+                    })
+                }
+                Some(Listed::Evicted(_)) => false,
+                Some(Listed::Loaded(_)) | None => true,
+            },
             _ => true,
         }
+    }
+
+    /// The greatest id that trims have removed from a stream that is in memory.
+    pub fn max_trimmed_id(&self, key: &[u8]) -> Option<EntryId> {
+        self.loaded(key)?.meta.max_trimmed_id
     }
 
     pub(super) fn names_evicted(&self, read: &ReadGroup) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::savepoint::Savepoint;
+use crate::api::event::EndedJobs;
 use crate::api::id::{PageNumber, StreamNumber};
 use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
 use crate::api::restriction::Restriction;
@@ -34,6 +35,8 @@ pub(crate) struct RunningCommand {
     /// The level to which the command may raise `charges`. It matters only where it exceeds
     /// the ordinary limits.
     pub(crate) charges_granted: Charges,
+    /// The jobs that the command has ended in groups that keep outcomes. Undoing the command leaves them here.
+    pub(crate) ended_jobs: Vec<EndedJobs>,
     /// The data needed to undo the command's changes. Present only during a large transaction
     /// or script.
     pub(crate) savepoint: Option<Box<Savepoint>>,

@@ -405,6 +405,11 @@ impl Test {
         let Reply::Jobs(found) = self.replicas[0].answer(self.stamp(), &query) else { panic!() };
         for (id, state) in self.model.levels.keys().zip(found.states) {
             assert_eq!(state.name(), self.model.state(*id, self.now_ms), "job {id}");
+            // A wait that is woken in vain would be woken again and again.
+            let wait =
+                Query::Jobs { key: "s".into(), group: "g".into(), ids: vec![EntryId::new(*id, 0)] };
+            let is_woken = self.replicas[0].state.is_ready_at(self.stamp(), &wait);
+            assert!(!(is_woken && found.keeps_outcomes && state.is_open()), "job {id}");
         }
     }
 

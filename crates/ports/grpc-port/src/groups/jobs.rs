@@ -1,9 +1,10 @@
-//! `GetJobs`, `WaitForJob` and `CancelJob`.
+//! `GetJobs`, `WaitForJob`, `CancelJob`, and one wait of `WaitForJobs`.
 
 use base::EntryId;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
 use streams::jobs::{End, JobResult, JobState, JobStates, WaitsFor};
+use tokio::sync::Semaphore;
 use weir_proto::v1;
 
 use super::deliver::end_of_wait;
@@ -25,12 +26,22 @@ pub(super) async fn wait(
     only(id, call.wait_for_job(id, end_of_wait(&call, request.wait_ms)).await?)
 }
 
+pub(super) async fn watch(
+    call: GroupCall,
+    id: Option<v1::EntryId>,
+    reads: &Semaphore,
+) -> Result<v1::Job, CallFailure> {
+    let id = required(id)?;
+    only(id, call.watch_job(id, reads).await?)
+}
+
 pub(super) async fn cancel(
     call: GroupCall,
-    request: v1::CancelJobRequest,
+    id: Option<v1::EntryId>,
+    reason: &str,
 ) -> Result<v1::Job, CallFailure> {
-    let id = required(request.id)?;
-    only(id, call.cancel(id, request.reason.as_bytes()).await?)
+    let id = required(id)?;
+    only(id, call.cancel(id, reason.as_bytes()).await?)
 }
 
 fn required(id: Option<v1::EntryId>) -> Result<EntryId, CallFailure> {

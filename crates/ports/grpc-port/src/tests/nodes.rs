@@ -97,6 +97,7 @@ async fn reflection_lists_the_public_services_and_no_others() {
         [
             "grpc.health.v1.Health",
             "grpc.reflection.v1.ServerReflection",
+            "weir.v1.Calls",
             "weir.v1.Cluster",
             "weir.v1.Groups",
             "weir.v1.Reads",

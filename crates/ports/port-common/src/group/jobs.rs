@@ -1,6 +1,6 @@
 //! Asking about the jobs of a group, waiting for their end, and cancelling them.
 
-use std::pin::pin;
+use std::sync::Arc;
 
 use base::EntryId;
 use streams::command::{Command, SettlementCommand};
@@ -8,34 +8,17 @@ use streams::delivery::cut_reason;
 use streams::jobs::JobStates;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep_until};
 
 use super::call::GroupCall;
+use super::job_watch::{JobWatch, NotWatched, is_worth_waiting};
+use crate::backend::Answer;
 use crate::checks::at_most;
-use crate::failure::CallFailure;
-use crate::limits::{ITEMS_MAX, JOB_READ_PAUSE};
-
-/// Repeats `read`, a [`Query::Jobs`], until a job has ended or can get no outcome, or until `timeout` completes.
-/// Returns the last reply. No node keeps anything for the wait, so a change of the leader only delays it.
-pub async fn until_end<E, Reading: Future<Output = Result<Reply<Entry>, E>>>(
-    read: impl Fn() -> Reading,
-    timeout: impl Future<Output = ()>,
-) -> Result<Reply<Entry>, E> {
-    let began = Instant::now();
-    let mut timeout = pin!(timeout);
-    loop {
-        let reply = read().await?;
-        if !matches!(&reply, Reply::Jobs(jobs) if jobs.are_worth_waiting()) {
-            return Ok(reply);
-        }
-        let pause = (began.elapsed() / 4).clamp(*JOB_READ_PAUSE.start(), *JOB_READ_PAUSE.end());
-        tokio::select! {
-            biased;
-            () = &mut timeout => return Ok(reply),
-            () = sleep(pause) => {}
-        }
-    }
-}
+use crate::failure::{CallFailure, Code, Effect};
+use crate::limits::ITEMS_MAX;
+use crate::rights::Step;
+use crate::shards::Barrier;
 
 impl GroupCall {
     /// The states of the first `ids`: of at least one, and of as many as fit one reply.
@@ -50,10 +33,43 @@ impl GroupCall {
         id: EntryId,
         until: Instant,
     ) -> Result<JobStates, CallFailure> {
-        let waiting =
-            until_end(|| self.backend.read(self.jobs_query(vec![id])), sleep_until(until));
+        let watch = self.job_watch(id);
+        let waiting = watch.until_end(|barrier| self.read_job(&watch, barrier), sleep_until(until));
         let reply = self.backend.stopping.run_until_cancelled(waiting).await;
         states(reply.ok_or_else(CallFailure::stopping)??)
+    }
+
+    /// The state of a job once this node's replica shows that it has ended or can get no outcome. It fails where
+    /// [`GroupCall::wait_for_job`] would poll. Each read takes a permit of `reads`.
+    pub async fn watch_job(
+        &self,
+        id: EntryId,
+        reads: &Semaphore,
+    ) -> Result<JobStates, CallFailure> {
+        let watch = self.job_watch(id);
+        let mut barrier = Barrier::Needed;
+        loop {
+            let permit = reads.acquire().await;
+            let reply = self.read_job(&watch, barrier).await?;
+            drop(permit);
+            if !is_worth_waiting(&reply) {
+                return states(reply);
+            }
+            watch.woken().await.map_err(|NotWatched| {
+                let message = "this node has no replica of the stream that keeps up; poll the job";
+                CallFailure::refused(Code::FailedPrecondition, "NOT_WATCHED", message)
+            })?;
+            barrier = Barrier::Passed;
+        }
+    }
+
+    fn job_watch(&self, id: EntryId) -> JobWatch {
+        JobWatch { shards: Arc::clone(&self.backend.shards), query: self.jobs_query(vec![id]) }
+    }
+
+    async fn read_job(&self, watch: &JobWatch, barrier: Barrier) -> Answer {
+        self.backend.permit.admit(Step::Read(&watch.query))?;
+        self.backend.answer(watch.shard(), Effect::Read, watch.read(barrier).await)
     }
 
     /// Cancels a job, and returns the state in which it was.

@@ -268,7 +268,7 @@ pub(super) static METRICS: &[Metric] = &[
     },
     Metric {
         name: "weir_requests_total",
-        help: "Requests answered over resp, grpc and http, without HTTP's probes and scrapes.",
+        help: "Requests answered over resp, grpc and http, without HTTP's probes and scrapes. Each batch of a `CallMany` counts, too.",
         source: Source::Counters("port", series::requests),
     },
     Metric {

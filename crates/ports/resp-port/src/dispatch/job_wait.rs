@@ -6,9 +6,8 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use port_common::group::jobs::until_end;
-use shard_api::{Outcome, Pending};
-use streams::query::Query;
+use port_common::group::job_watch::JobWatch;
+use shard_api::Outcome;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -25,13 +24,8 @@ pub(crate) struct JobWait {
 }
 
 impl JobWait {
-    /// `ask` sends the query for the job's state.
-    pub(super) fn start(
-        query: Query,
-        ask: impl Fn(Query) -> Pending + Send + 'static,
-        deadline: Option<Instant>,
-    ) -> Self {
-        let read = StreamRead::Plain(query.clone());
+    pub(super) fn start(watch: JobWatch, deadline: Option<Instant>) -> Self {
+        let read = StreamRead::Plain(watch.query.clone());
         let is_blocked = Arc::<AtomicBool>::default();
         let unblocked = CancellationToken::new();
         let blocks = Arc::clone(&is_blocked);
@@ -43,7 +37,8 @@ impl JobWait {
                 None => ended.await,
             }
         };
-        let answer = until_end(move || ask(query.clone()), timeout).boxed();
+        let answer =
+            async move { watch.until_end(|barrier| watch.read(barrier), timeout).await }.boxed();
         Self { read, answer, is_blocked, unblocked, unblock: None }
     }
 
@@ -51,7 +46,7 @@ impl JobWait {
         self.is_blocked.load(Ordering::Relaxed).then_some(&self.read)
     }
 
-    /// Ends the wait early. It answers with the state that it has read last.
+    /// Ends the wait early. It answers with the job's state.
     pub(super) fn unblock(&mut self, how: Unblock) {
         self.unblock.get_or_insert(how);
         self.unblocked.cancel();

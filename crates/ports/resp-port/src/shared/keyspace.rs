@@ -113,7 +113,10 @@ fn described(event: &Event) -> Option<(u8, &'static str)> {
         Event::Copied { .. } => (b'g', "copy_to"),
         Event::ExpirySet { .. } => (b'g', "expire"),
         Event::Persisted { .. } => (b'g', "persist"),
-        Event::PolicySet { .. } | Event::Released { .. } | Event::Flushed { .. } => return None,
+        Event::PolicySet { .. }
+        | Event::Released { .. }
+        | Event::Flushed { .. }
+        | Event::JobsEnded(_) => return None,
     })
 }
 

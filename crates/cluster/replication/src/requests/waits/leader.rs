@@ -160,7 +160,8 @@ impl<R> LeaderWaits<R> {
                 self.pass_over_absent(view);
             }
             Input::Applied(events) => {
-                let keys: BTreeSet<&Bytes> = events.iter().map(Event::key).collect();
+                let keys: BTreeSet<&Bytes> =
+                    events.iter().filter_map(Event::key_for_readers).collect();
                 keys.iter().for_each(|key| self.registry.key_changed(state, key));
             }
             Input::Appending(counts) => self.expect_entries(state, counts),

@@ -1,5 +1,5 @@
-//! Blocked reads without a group that wait at their node's own replica. Neither their waits nor their replies cross
-//! the network, and they pass no second barrier.
+//! Blocked reads without a group, and waits for jobs, at their node's own replica. Neither the waits nor their replies
+//! cross the network, and they pass no second barrier.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,8 +9,10 @@ use bytes::Bytes;
 use replica::machine::data::EventReceiver;
 use shard_api::{Wait, Wake};
 use streams::event::Event;
+use streams::query::Query;
 use tokio::sync::oneshot;
 
+use super::by_job::ByJob;
 use crate::group::continuation::Confirmation;
 use crate::group::typed::DataGroup;
 use crate::requests::answer::Answerer;
@@ -27,23 +29,32 @@ pub(super) struct OwnWaits {
     events: EventReceiver,
     wants_events: Arc<AtomicBool>,
     by_id: BTreeMap<u64, Sleeper>,
+    /// The blocked reads.
     by_key: BTreeSet<(Bytes, u64)>,
+    by_job: ByJob,
 }
 
 impl OwnWaits {
     pub(super) fn new(group: DataGroup) -> Self {
         let wants_events = Arc::new(AtomicBool::new(false));
         let events = group.replica.with(|data| data.events_while(wants_events.clone()));
-        Self { group, events, wants_events, by_id: BTreeMap::new(), by_key: BTreeSet::new() }
+        Self {
+            group,
+            events,
+            wants_events,
+            by_id: BTreeMap::new(),
+            by_key: BTreeSet::new(),
+            by_job: ByJob::default(),
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// The key of each wait, in order.
+    /// The key of each wait. Equal keys mostly follow each other.
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.by_key.iter().map(|(key, _)| key)
+        self.by_key.iter().map(|(key, _)| key).chain(self.by_job.keys())
     }
 
     /// `None` unless the replica may continue reads.
@@ -52,7 +63,12 @@ impl OwnWaits {
     }
 
     pub(super) fn add(&mut self, id: u64, sleeper: Sleeper) {
-        self.by_key.extend(sleeper.wait.query.keys().map(|key| (key.clone(), id)));
+        match &sleeper.wait.query {
+            Query::Jobs { key, group, ids } => {
+                ids.iter().for_each(|job| self.by_job.insert(key, group, *job, id));
+            }
+            read => self.by_key.extend(read.keys().map(|key| (key.clone(), id))),
+        }
         self.by_id.insert(id, sleeper);
         // Before the state is checked, so that no event is missed in between.
         self.wants_events.store(true, Ordering::SeqCst);
@@ -61,8 +77,15 @@ impl OwnWaits {
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Sleeper> {
         let sleeper = self.by_id.remove(&id)?;
-        for key in sleeper.wait.query.keys() {
-            self.by_key.remove(&(key.clone(), id));
+        match &sleeper.wait.query {
+            Query::Jobs { key, group, ids } => {
+                ids.iter().for_each(|job| self.by_job.remove(key, group, *job, id));
+            }
+            read => {
+                for key in read.keys() {
+                    self.by_key.remove(&(key.clone(), id));
+                }
+            }
         }
         self.wants_events.store(!self.is_empty(), Ordering::SeqCst);
         Some(sleeper)
@@ -70,6 +93,7 @@ impl OwnWaits {
 
     pub(super) fn take_all(&mut self) -> BTreeMap<u64, Sleeper> {
         self.by_key.clear();
+        self.by_job = ByJob::default();
         self.wants_events.store(false, Ordering::SeqCst);
         std::mem::take(&mut self.by_id)
     }
@@ -84,10 +108,23 @@ impl OwnWaits {
         of_removed_keys.retain(|id| self.by_id[id].wait.wakes_at_removal);
         self.wake(of_removed_keys);
         self.wake_ready(self.waits_for(events.iter()));
+        if self.by_job.keys().next().is_some() {
+            self.follow_jobs(&events);
+        }
+    }
+
+    fn follow_jobs(&mut self, events: &[Event]) {
+        for event in events {
+            if let Event::JobsEnded(ended) = event {
+                self.wake(self.by_job.of_ended(ended).collect());
+            }
+        }
+        let trimmed = |key: &Bytes| self.group.replica.with(|it| it.state().max_trimmed_id(key));
+        self.wake_ready(self.by_job.to_check(events, trimmed));
     }
 
     fn waits_for<'a>(&self, events: impl Iterator<Item = &'a Event>) -> BTreeSet<u64> {
-        let keys = BTreeSet::from_iter(events.map(Event::key));
+        let keys = BTreeSet::from_iter(events.filter_map(Event::key_for_readers));
         let waits = keys
             .into_iter()
             .flat_map(|key| self.by_key.range((key.clone(), 0)..=(key.clone(), u64::MAX)));
@@ -95,6 +132,9 @@ impl OwnWaits {
     }
 
     fn wake_ready(&mut self, mut ids: BTreeSet<u64>) {
+        if ids.is_empty() {
+            return;
+        }
         let stamp = Answerer::without_barrier(&self.group).stamp;
         self.group.replica.with(|data| {
             ids.retain(|id| data.state().is_ready_at(stamp, &self.by_id[id].wait.query))

@@ -166,6 +166,9 @@ impl Subscriptions {
     }
 
     fn wait_at_leader(&mut self, id: u64, wait: Wait, woken: oneshot::Sender<Wake>) {
+        if matches!(wait.query, Query::Jobs { .. }) {
+            return drop(woken.send(Wake::Hint));
+        }
         self.sleepers.insert(id, woken);
         self.waits.add(id, wait);
         self.wake_if_moved(id);

@@ -50,6 +50,18 @@ impl Stream {
         }
         Ok(self.outcome(blocks, group, now_ms, id)?.unwrap_or(JobState::Unknown))
     }
+
+    /// Whether [`Stream::job_state`] would certainly find the job ended or unknown. It reads no block, so it misses a job
+    /// whose entry was deleted by id.
+    pub(crate) fn has_left(&self, group: &Group, rules: Rules, now_ms: u64, id: EntryId) -> bool {
+        let is_trimmed = Some(id) <= self.meta.max_trimmed_id;
+        if let Some(pending) = group.pending.get(&id) {
+            let state = || group.state_of_pending(rules, now_ms, id, pending);
+            return is_trimmed && !matches!(state(), JobState::Running { .. });
+        }
+        group.is_cancelled(id)
+            || !group.is_unfinished(id) && (is_trimmed || id <= group.meta.last_id)
+    }
 }
 
 impl Group {
