@@ -5,7 +5,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
 const PROTOS = "../../proto";
-const FILES = ["streams", "groups", "reads", "cluster"].map((name) => `weir/v1/${name}.proto`);
+const FILES = ["streams", "groups", "reads", "calls", "cluster"].map((name) => `weir/v1/${name}.proto`);
 // `src/protos.ts` loads the messages with the same options.
 const TYPE_OPTIONS = ["--longs=String", "--enums=String", "--defaults", "--includeComments", "--grpcLib=@grpc/grpc-js"];
 

@@ -13,13 +13,11 @@ import type { Field } from "./generated/weir/v1/Field";
 import type { Leader } from "./leaders";
 import type { Node } from "./node";
 import { type Attempt, type Nodes, pauseMs } from "./nodes";
+import { LINGER_MS } from "./open-calls";
 import { v1 } from "./protos";
 
 /** The most batches under way. All but one for each leader are ahead, are sent again, or are those of `appendAll`. */
 const BATCHES_MAX = 32;
-
-/** For how long after a success the next batch uses a call that stays open. */
-const LINGER_MS = 100;
 
 /** The tags and lengths of a field in a message. */
 const FIELD_BYTES = 8;

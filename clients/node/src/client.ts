@@ -2,6 +2,7 @@
 
 import { randomName } from "./append-queue";
 import { Appender } from "./appender";
+import { CallMany } from "./call-many";
 import { Entry, type Fields, fieldMessages, idMessage, idOf, refuseUnknown, whole } from "./entry";
 import { loginOfEnvironment, passwordOfEnvironment } from "./environment";
 import { type Erased, type EraseOptions, erase } from "./erasure";
@@ -11,10 +12,12 @@ import type { DeleteStreamResponse__Output } from "./generated/weir/v1/DeleteStr
 import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
+import { JobWatches } from "./job-watches";
 import { type Attempt, Nodes, type Settings } from "./nodes";
 import type { Schema } from "./schema";
 import { type FollowOptions, follow, type RangeOptions, read } from "./reading";
 import { SharedReads } from "./shared-reads";
+import { SharedWrites } from "./shared-writes";
 import { Stream } from "./stream";
 import { expireStream, issueToken, listStreams, type StreamStatus, type TokenOptions } from "./stream-calls";
 import { type Tracing, tracingOf } from "./tracing";
@@ -75,7 +78,10 @@ export interface When {
 export class Client {
   readonly #nodes: Nodes;
   readonly #appender: Appender;
+  readonly #callMany: CallMany;
   readonly #reads: SharedReads;
+  readonly #writes: SharedWrites;
+  readonly #watches: JobWatches;
   readonly #tracing: Tracing;
 
   constructor(options: ClientOptions | string = {}) {
@@ -87,13 +93,18 @@ export class Client {
     const addresses = typeof nodes === "string" ? nodes.split(/[,\s]+/).filter(Boolean) : nodes;
     this.#nodes = new Nodes(addresses, { user, password, tls, timeoutMs, proxy });
     this.#appender = new Appender(this.#nodes);
-    this.#reads = new SharedReads(this.#nodes);
+    this.#callMany = new CallMany(this.#nodes);
+    this.#reads = new SharedReads(this.#nodes, this.#callMany);
+    this.#writes = new SharedWrites(this.#nodes, this.#callMany);
+    this.#watches = new JobWatches(this.#nodes);
   }
 
-  /** Appends and small reads that were called before are still sent. Await it before `process.exit`. */
+  /** Appends, schedules, cancellations and small reads that were called before are still sent. Await it before `process.exit`. */
   async close(): Promise<void> {
-    await Promise.all([this.#appender.close(), this.#reads.untilSent()]);
+    await Promise.all([this.#appender.close(), this.#reads.untilSent(), this.#writes.untilDone()]);
     this.#nodes.close();
+    this.#callMany.close();
+    this.#watches.close();
   }
 
   /**
@@ -138,15 +149,32 @@ export class Client {
     // A name is free again once its entry is due, and a late replacement would undo a newer one.
     const isFar = (time.delayMs ?? 0) >= this.#nodes.timeoutMs + LATE_WRITE_MS;
     const repeatable = !replace && (isFar || due.repeat !== undefined);
-    const send = () => this.#nodes.call((node, ...rest) => node.streams.schedule(request, ...rest), repeatable, stream);
+    const send = () =>
+      this.#writes.write({
+        stream,
+        name: `entry ${named.name}`,
+        message: { schedule: request },
+        bytes: request.fields.reduce((sum, it) => sum + it.name.length + it.value.length, 0),
+        responseIn: (result) => result.schedule,
+        attempt: (node, ...rest) => node.streams.schedule(request, ...rest),
+        repeatable,
+      });
     await this.#tracing.sending(stream, [request], send, due.repeat !== undefined).catch(addIfUnknown(named));
     return named.name;
   }
 
   /** Cancels a scheduled entry. Returns false if none has this name: it may have been appended. */
   async unschedule(stream: string, name: string): Promise<boolean> {
-    const attempt: Attempt<UnscheduleResponse__Output> = (node, ...rest) => node.streams.unschedule({ stream, name }, ...rest);
-    return (await this.call(attempt)).existed;
+    const { existed } = await this.#writes.write<UnscheduleResponse__Output>({
+      stream,
+      name: `entry ${name}`,
+      message: { unschedule: { stream, name } },
+      bytes: 0,
+      responseIn: (result) => result.unschedule,
+      attempt: (node, ...rest) => node.streams.unschedule({ stream, name }, ...rest),
+      repeatable: false,
+    });
+    return existed;
   }
 
   /** The entries of a stream, oldest first. If a node fails, they go on at another, without gap or repeat. */
@@ -200,7 +228,8 @@ export class Client {
 
   /** A consumer group, which need not exist yet. */
   group(stream: string, name: string): Group {
-    return new Group({ nodes: this.#nodes, reads: this.#reads, tracing: this.#tracing, convert: (job) => job }, stream, name);
+    const shared = { reads: this.#reads, writes: this.#writes, watches: this.#watches };
+    return new Group({ nodes: this.#nodes, ...shared, tracing: this.#tracing, convert: (job) => job }, stream, name);
   }
 
   /** A stream whose entries fit a schema, such as one of zod. */

@@ -8,6 +8,11 @@ const CALLS_MAX = 200;
 /** After this time a call gives up its place, so that a shard without a leader doesn't stop the calls for others. */
 const PLACE_MS = 1000;
 
+/** The error of a call whose timeout has passed before its turn. */
+export function expired(): Unavailable {
+  return new Unavailable("no node has served the calls before this one in time");
+}
+
 export class Gate {
   readonly #waiting = new Fifo<() => void>();
   #callsCount = 0;
@@ -16,8 +21,7 @@ export class Gate {
   constructor(private readonly timeoutMs: number) {}
 
   /** The wait for its turn counts towards a call's deadline only since a call was last answered. */
-  async inTurn<T>(call: (deadline: number) => Promise<T>): Promise<T> {
-    const calledAt = performance.now();
+  async inTurn<T>(call: (deadline: number) => Promise<T>, calledAt = performance.now()): Promise<T> {
     if (this.#callsCount < CALLS_MAX) this.#callsCount++;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     let hasPlace = true;
@@ -28,7 +32,7 @@ export class Gate {
     const timer = setTimeout(leave, PLACE_MS);
     try {
       const deadline = Math.max(calledAt, this.#answeredAt) + this.timeoutMs;
-      if (deadline <= performance.now()) throw new Unavailable("no node has served the calls before this one in time");
+      if (deadline <= performance.now()) throw expired();
       const result = await call(deadline);
       this.#answeredAt = performance.now();
       return result;

@@ -10,9 +10,11 @@ import type { Policy } from "./generated/weir/v1/Policy";
 import type { RedriveResponse__Output } from "./generated/weir/v1/RedriveResponse";
 import { callHandler, checkHandler, cut, type Handler, type Job } from "./job";
 import { JobState } from "./job-state";
+import type { JobWatches } from "./job-watches";
 import type { Nodes } from "./nodes";
 import type { Warn } from "./runs";
 import type { SharedReads } from "./shared-reads";
+import type { SharedWrites } from "./shared-writes";
 import type { Tracing } from "./tracing";
 import { readJobs, type WaitOptions, waitFor } from "./waits";
 import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
@@ -85,6 +87,8 @@ export interface Depth {
 export interface Internals<J extends Job> {
   nodes: Nodes;
   reads: SharedReads;
+  writes: SharedWrites;
+  watches: JobWatches;
   tracing: Tracing;
   /** Throws if the job doesn't fit the stream's type. */
   convert(job: Job): J;
@@ -164,7 +168,7 @@ export class Group<J extends Job = Job> {
    * `WaitTimeout` after `timeoutMs`, and `NoOutcome` if the job is unknown or the group lacks `keepOutcomesMs`.
    */
   async wait(id: string, options: WaitOptions = {}): Promise<JobState> {
-    return waitFor(this.#nodes, this.#names, id, checkedOptions(options, "{ timeoutMs: 30_000 }"));
+    return waitFor(this.#internals, this.#names, id, checkedOptions(options, "{ timeoutMs: 30_000 }"));
   }
 
   /**
@@ -176,9 +180,17 @@ export class Group<J extends Job = Job> {
     const { reason = "", ...unknown } = checkedOptions(options, '{ reason: "withdrawn" }');
     refuseUnknown(unknown);
     const request = { ...this.#names, id: jobIdMessage(id), reason: cut(String(reason)) };
-    // A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
-    const isKnown = (job: Job__Output) => job.state !== "JOB_STATE_UNKNOWN";
-    return new JobState(await this.#nodes.call<Job__Output>((node, ...rest) => node.groups.cancelJob(request, ...rest), isKnown));
+    const before = await this.#internals.writes.write<Job__Output>({
+      stream: this.stream,
+      name: `job ${id} ${this.name}`,
+      message: { cancelJob: request },
+      bytes: request.reason.length,
+      responseIn: (result) => result.cancelJob,
+      attempt: (node, ...rest) => node.groups.cancelJob(request, ...rest),
+      // A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
+      repeatable: (job) => job.state !== "JOB_STATE_UNKNOWN",
+    });
+    return new JobState(before);
   }
 
   /**

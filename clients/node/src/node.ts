@@ -3,6 +3,7 @@
 import { BlockList, isIP, Socket } from "node:net";
 import { checkServerIdentity } from "node:tls";
 import { type ChannelOptions, connectivityState, credentials, type Interceptor } from "@grpc/grpc-js";
+import type { CallsClient } from "./generated/weir/v1/Calls";
 import type { ClusterClient } from "./generated/weir/v1/Cluster";
 import type { GroupsClient } from "./generated/weir/v1/Groups";
 import type { ReadsClient } from "./generated/weir/v1/Reads";
@@ -51,6 +52,7 @@ export interface Node {
   streams: StreamsClient;
   groups: GroupsClient;
   reads: ReadsClient;
+  calls: CallsClient;
   cluster: ClusterClient;
 }
 
@@ -70,7 +72,8 @@ export function connect(address: string, tls: Tls | undefined, proxy: boolean, i
   const streams = new v1.Streams(address, security, { ...options, interceptors });
   const shared = { channelOverride: streams.getChannel(), interceptors };
   const groups = new v1.Groups(address, security, shared);
-  return { address, streams, groups, reads: new v1.Reads(address, security, shared), cluster: new v1.Cluster(address, security, shared) };
+  const reads = new v1.Reads(address, security, shared);
+  return { address, streams, groups, reads, calls: new v1.Calls(address, security, shared), cluster: new v1.Cluster(address, security, shared) };
 }
 
 /** For calls in the background. If a host never answers, grpc-js keeps the program running for minutes while it connects. */

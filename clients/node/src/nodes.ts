@@ -39,6 +39,14 @@ export interface Settings {
   proxy?: boolean;
 }
 
+/** The failed attempt of a write in a batch. */
+interface FirstAttempt {
+  failure: Failure;
+  sentAt: number;
+  /** From when the write's timeout counts. */
+  since: number;
+}
+
 interface Connection {
   stubs: Node;
   openCallsCount: number;
@@ -56,6 +64,10 @@ export class Nodes {
   /** What each call sends: the login, and the fences that this client has learnt of. */
   readonly #metadata = new Metadata();
   readonly timeoutMs: number;
+  /** The time for a batch of small calls that may be repeated. */
+  readonly firstAttemptMs: number;
+  /** Rises when a call that stays open may no longer have the connection and the metadata that a new one would get. */
+  generation = 0;
   readonly gates: Record<"unary" | "range" | "follower", Gate>;
   /** That of the cluster; 0 until a node has named it. */
   #format = 0;
@@ -79,6 +91,7 @@ export class Nodes {
     this.current = this.#all[0];
     this.#leaders = new Leaders(this.#all);
     this.timeoutMs = timeoutMs;
+    this.firstAttemptMs = Math.min(FIRST_ATTEMPT_MS, timeoutMs / 4);
     this.gates = { unary: new Gate(timeoutMs), range: new Gate(timeoutMs), follower: new Gate(timeoutMs) };
     const login = Buffer.from(`${user || "default"}:${password ?? ""}`).toString("base64");
     if (user || password) this.#metadata.set("authorization", `Basic ${login}`);
@@ -86,6 +99,7 @@ export class Nodes {
 
   close(): void {
     this.#isClosed = true;
+    this.generation++;
     for (const node of this.#all) this.#disconnect(node);
   }
 
@@ -167,6 +181,7 @@ export class Nodes {
     const error = errorOf(failure);
     if (error.isTemporary && error.reason === "" && this.#proxy) error.message += proxyHint(node.address);
     if (!error.isTemporary || error.reason === "OVERLOADED") return error;
+    this.generation++;
     this.#leaders.noteFailure(node, performance.now());
     if (node === this.current) {
       this.current = this.#all[(this.#all.indexOf(node) + 1) % this.#all.length] ?? node;
@@ -188,10 +203,24 @@ export class Nodes {
     return this.gates.unary.inTurn((deadline) => this.callAtOnce(attempt, repeatable, stream, deadline));
   }
 
+  /** As `call`, after a first attempt in a batch. */
+  async callAgain<T>(attempt: Attempt<T>, repeatable: Repeatable<T>, stream: string, { failure, sentAt, since }: FirstAttempt): Promise<T> {
+    if (!failure.mayHaveHappened) return this.gates.unary.inTurn((deadline) => this.callAtOnce(attempt, repeatable, stream, deadline), since);
+    // A schedule is safe to repeat only for one timeout after its first attempt.
+    const deadline = sentAt + this.timeoutMs;
+    if (deadline <= performance.now()) throw this.lastError(failure);
+    return this.callAtOnce(attempt, repeatable, stream, deadline, true);
+  }
+
   /** As `call`, but it waits for no other call. */
-  async callAtOnce<T>(attempt: Attempt<T>, repeatable: Repeatable<T>, stream?: string, deadline = performance.now() + this.timeoutMs): Promise<T> {
+  async callAtOnce<T>(
+    attempt: Attempt<T>,
+    repeatable: Repeatable<T>,
+    stream?: string,
+    deadline = performance.now() + this.timeoutMs,
+    mayHaveHappened = false,
+  ): Promise<T> {
     let limitMs = FIRST_ATTEMPT_MS;
-    let mayHaveHappened = false;
     for (let failures = 0; ; failures++) {
       const began = performance.now();
       const response = await this.once(this.nodeFor(stream), attempt, Math.min(limitMs, deadline - began), repeatable ? undefined : deadline);
@@ -289,6 +318,6 @@ export function pauseMs(failures: number): number {
  * Whether a call is sent again after an attempt that may have taken effect. With a function, the call is sent again, and the function
  * says whether the response to that repeat still tells what has happened.
  */
-type Repeatable<T> = boolean | ((response: T) => boolean);
+export type Repeatable<T> = boolean | ((response: T) => boolean);
 
 const INCONCLUSIVE = "the reply to an attempt was lost, and the repeated call can't tell whether that attempt has taken effect";

@@ -59,6 +59,6 @@ test("no successful call is cancelled, and without the option no field is added"
   assert.equal((await client.last("s")).fields.length, 1);
   for await (const entry of client.read("s", { limit: 1 })) assert.equal(entry.get("n"), "0");
   await client.close();
-  while (["/AppendMany", "/ReadMany", "/Range", "/Consume"].some((name) => spans(name).length === 0)) await nextTurn();
+  while (["/AppendMany", "/CallMany", "/Range", "/Consume"].some((name) => spans(name).length === 0)) await nextTurn();
   assert.deepEqual(spans("weir.v1").filter((it) => it.status.message?.includes("CANCELLED") || it.attributes["rpc.grpc.status_code"] === 1), []);
 });

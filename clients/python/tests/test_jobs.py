@@ -1,15 +1,12 @@
 """The states, results and cancellation of jobs."""
 
-import asyncio
 import threading
 from dataclasses import dataclass
-from typing import Any
 
 import pytest
 
 import weir
-from weir import _waits
-from weir.testing import Server, work_until_empty
+from weir.testing import work_until_empty
 from weir.v1 import streams_pb2
 
 
@@ -61,31 +58,6 @@ def test_each_job_of_a_batch_gets_its_result_however_large_they_are_together(wei
     assert [group.wait(ids[n]).result.lstrip("0") for n in (1, 350, 699)] == ["1", "350", "699"]
     worker.stop()
     thread.join()
-
-
-def test_ten_thousand_waits_share_their_calls(weir_server: Server, weir_client: weir.Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    weir_client.group("jobs", "g").declare(keep_outcomes=3600)
-    ids = [it for _ in range(10) for it in weir_client.append_all("jobs", [{"n": 1}] * 1000)]
-    sizes = []
-    read_jobs = _waits.read_jobs
-
-    def counted(names: _waits.Names, asked: list[Any]) -> object:
-        sizes.append(len(asked))
-        return read_jobs(names, asked)
-
-    async def main() -> list[weir.JobState]:
-        async with weir.aio.Client(weir_server.grpc) as client:
-            group = client.group("jobs", "g")
-            waits = asyncio.gather(*map(group.wait, ids))
-            async with weir.aio.running(group.batch_worker(results_of, size=1000)):
-                return await waits
-
-    async def results_of(jobs: list[weir.Job]) -> list[str]:
-        return [job.id for job in jobs]
-
-    monkeypatch.setattr(_waits, "read_jobs", counted)
-    assert [it.result for it in asyncio.run(main())] == ids
-    assert sizes[:10] == [1000] * 10
 
 
 def test_a_redrive_that_leaves_letters_fails_and_add_missing_serves_only_its_group(weir_client: weir.Client) -> None:

@@ -73,6 +73,21 @@ impl Client {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         self.check_cluster().await?;
+        self.unary_since(Instant::now(), route, effect, message, send).await
+    }
+
+    /// As [`Client::unary_on`], for a call that was made at `since`, and has checked the cluster.
+    pub(crate) async fn unary_since<M: Clone, T, F>(
+        &self,
+        since: Instant,
+        route: Route,
+        effect: Effect,
+        message: M,
+        send: impl Fn(ChosenNode, Request<M>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
         let attempt = &|node, deadline: Instant| {
             let mut request = self.request(message.clone());
             if effect == Effect::Write {
@@ -86,7 +101,7 @@ impl Client {
             Effect::Write => &self.0.gates.writes,
             Effect::Read => &self.0.gates.reads,
         };
-        gate.in_turn(self.0.timeout, |deadline| {
+        gate.in_turn_since(since, self.0.timeout, |deadline| {
             self.call_with(Retries::until(self, deadline), route, effect, move |node| {
                 attempt(node, deadline)
             })
@@ -117,17 +132,34 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
+        self.check_cluster().await?;
+        self.idempotent_since(Instant::now(), route, message, send).await
+    }
+
+    /// As [`Client::idempotent_on`], for a call that was made at `since`, and has checked the cluster.
+    pub(crate) async fn idempotent_since<M: Clone, T, F>(
+        &self,
+        since: Instant,
+        route: Route,
+        message: M,
+        send: impl Fn(ChosenNode, Request<M>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
         let attempts = AtomicUsize::new(0);
         let counted = |node, request| {
             attempts.fetch_add(1, Ordering::Relaxed);
             send(node, request)
         };
-        self.unary_on(route, Effect::Read, message, counted).await.map_err(|error| match error {
-            Error::Unavailable(detail) => Error::Unknown(detail),
-            Error::Exhausted(detail) if attempts.load(Ordering::Relaxed) > 1 => {
-                Error::Unknown(detail)
+        self.unary_since(since, route, Effect::Read, message, counted).await.map_err(|error| {
+            match error {
+                Error::Unavailable(detail) => Error::Unknown(detail),
+                Error::Exhausted(detail) if attempts.load(Ordering::Relaxed) > 1 => {
+                    Error::Unknown(detail)
+                }
+                error => error,
             }
-            error => error,
         })
     }
 

@@ -22,13 +22,17 @@ use tokio::time::Instant;
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
+use weir_proto::v1::calls_client::CallsClient;
 use weir_proto::v1::cluster_client::ClusterClient;
 use weir_proto::v1::groups_client::GroupsClient;
-use weir_proto::v1::reads_client::ReadsClient;
 use weir_proto::v1::streams_client::StreamsClient;
 
+use crate::call_many::CallMany;
 use crate::gate::Gates;
+use crate::job_watch::WaitForJobs;
+use crate::open_calls::OpenCalls;
 use crate::shared_reads::SharedReads;
+use crate::shared_writes::SharedWrites;
 use crate::spans::Tracing;
 use crate::wait_queues::WaitQueues;
 use crate::{Error, Producer, limits};
@@ -76,6 +80,9 @@ pub(crate) struct Inner {
     pub(crate) gates: Gates,
     pub(crate) wait_queues: WaitQueues,
     pub(crate) shared_reads: SharedReads,
+    pub(crate) shared_writes: SharedWrites,
+    pub(crate) batch_calls: OpenCalls<CallMany>,
+    pub(crate) wait_calls: OpenCalls<WaitForJobs>,
     builder: Builder,
     /// Runs the connections.
     pub(crate) runtime: Handle,
@@ -202,6 +209,9 @@ impl Builder {
             gates: Gates::default(),
             wait_queues: WaitQueues::default(),
             shared_reads: SharedReads::default(),
+            shared_writes: SharedWrites::default(),
+            batch_calls: OpenCalls::default(),
+            wait_calls: OpenCalls::default(),
             builder: self,
             runtime: Handle::current(),
         };
@@ -322,7 +332,14 @@ impl Client {
         let invalid =
             |_| Error::Invalid(crate::Detail::new("a cluster id has 32 hexadecimal digits"));
         self.0.clusters.lock().required = Some(id.parse().map_err(invalid)?);
+        self.retire_open_calls();
         Ok(())
+    }
+
+    /// A call that stays open keeps its connection and its headers, which may no longer be those for new calls.
+    fn retire_open_calls(&self) {
+        self.0.batch_calls.retire();
+        self.0.wait_calls.retire();
     }
 
     /// The node for calls that go to no leader.
@@ -380,6 +397,7 @@ impl Client {
     /// next node. A client with only one address reconnects instead. Calls that fail together move on by one node
     /// only.
     pub(crate) fn leave(&self, node: &ChosenNode, leader: Option<&str>) {
+        self.retire_open_calls();
         self.0.leaders.lock().note_failure(node.index, Instant::now());
         let mut nodes = self.0.nodes.lock();
         if nodes.current != node.index {
@@ -426,6 +444,11 @@ impl Client {
 }
 
 impl ChosenNode {
+    /// Its place among the client's addresses.
+    pub(crate) fn index(&self) -> usize {
+        self.index
+    }
+
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.index == other.index
     }
@@ -439,8 +462,8 @@ impl ChosenNode {
         GroupsClient::new(self.channel.clone()).max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
     }
 
-    pub(crate) fn reads(&self) -> ReadsClient<NodeChannel> {
-        ReadsClient::new(self.channel.clone()).max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+    pub(crate) fn calls(&self) -> CallsClient<NodeChannel> {
+        CallsClient::new(self.channel.clone()).max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn cluster(&self) -> ClusterClient<NodeChannel> {

@@ -45,13 +45,23 @@ impl Gate {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let called_at = Instant::now();
+        self.in_turn_since(Instant::now(), limit, call).await
+    }
+
+    /// As [`Gate::in_turn`], for a call that has waited elsewhere since `called_at`.
+    pub(crate) async fn in_turn_since<T, F>(
+        &self,
+        called_at: Instant,
+        limit: Duration,
+        call: impl FnOnce(Instant) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
         let place = self.places.acquire().await;
         let deadline = called_at.max(*self.answered_at.lock()) + limit;
         if deadline <= Instant::now() {
-            return Err(Error::Unavailable(Detail::new(
-                "no reply to earlier calls before the timeout",
-            )));
+            return Err(expired());
         }
         let mut call = pin!(call(deadline));
         let result = match timeout(PLACE_TIME, &mut call).await {
@@ -66,6 +76,11 @@ impl Gate {
         }
         result
     }
+}
+
+/// The error of a call whose timeout has passed before its turn.
+pub(crate) fn expired() -> Error {
+    Error::Unavailable(Detail::new("no reply to earlier calls before the timeout"))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
-//! The waits of a client for the ends of jobs. One task for each group reads their states, up to a thousand in a call.
+//! The waits of a client for the ends of jobs. A node reports each end. In case it doesn't, one task for each group
+//! reads the jobs' states, up to a thousand in a call.
 //!
-//! The older a wait is, the more rarely its job is read. Its interval is a power of two, and it is due at the multiples
+//! The older a polled wait is, the more rarely its job is read. Its interval is a power of two, and it is due at the multiples
 //! of that interval, so waits that began at different times still share their calls.
 
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use weir_proto::v1;
 
 use crate::job_state::no_outcome;
-use crate::wait_queues::Wait;
+use crate::wait_queues::{Pace, Wait};
 use crate::{ConsumerGroup, Detail, EntryId, Error, JobState, limits};
 
 struct Task {
@@ -23,19 +24,36 @@ struct Task {
 }
 
 impl ConsumerGroup {
-    /// Waits until a job is done, dead or cancelled, through any outage of the cluster. All waits of a client for one
-    /// group share their calls.
+    /// Waits until a job is done, dead or cancelled, through any outage of the cluster. All waits of a client
+    /// share their calls.
     ///
     /// # Errors
     ///
     /// [`Error::WaitTimeout`] after `timeout`. [`Error::Refused`] with the reason
     /// `NO_OUTCOME` if the job is unknown, or the group keeps no outcomes.
     pub async fn wait(&self, id: EntryId, timeout: Duration) -> Result<JobState, Error> {
-        let (outcome, ended) = oneshot::channel();
-        self.add_wait(Wait { id, began: Instant::now(), timeout, outcome });
+        let began = Instant::now();
+        let read = |pace| async move {
+            let (outcome, ended) = oneshot::channel();
+            self.add_wait(Wait { id, began, timeout, pace, outcome });
+            ended.await.map_err(|_| Error::Unavailable(Detail::new("the runtime has stopped")))?
+        };
+        let ended = async {
+            loop {
+                tokio::select! {
+                    ended = read(Pace::Watched) => return ended,
+                    job = self.watch(id) => if let Some(ended) = job.and_then(|it| outcome_of(id, it)) {
+                        return ended;
+                    },
+                }
+                let polling = Duration::from_millis(limits::JOB_READ_AGAIN_MS);
+                if let Ok(ended) = tokio::time::timeout(polling, read(Pace::Polled)).await {
+                    return ended;
+                }
+            }
+        };
         let ended = tokio::time::timeout(timeout.max(limits::JOB_FIRST_READ_TIME), ended).await;
-        let ended = ended.map_err(|_| timed_out(id, timeout))?;
-        ended.map_err(|_| Error::Unavailable(Detail::new("the runtime has stopped")))?
+        ended.map_err(|_| timed_out(id, timeout))?
     }
 
     fn add_wait(&self, wait: Wait) {
@@ -61,23 +79,32 @@ impl Task {
         }
     }
 
-    /// The waits to read next: the new ones, and those whose time has come. `None` ends the task.
+    /// The waits to read next: the new ones that are polled, and those whose time has come. `None` ends the task.
     async fn next_due(&mut self) -> Option<Vec<Wait>> {
-        let mut due = Vec::new();
+        let mut new = Vec::new();
         if let Some(ms) = self.by_due_ms.keys().next() {
             tokio::select! {
-                new = self.arriving.recv() => due.extend(new),
+                first = self.arriving.recv() => new.extend(first),
                 () = sleep_until(self.began + Duration::from_millis(*ms)) => {}
             }
         }
         let later = self.by_due_ms.split_off(&(ms_since(self.began) + 1));
-        due.extend(std::mem::replace(&mut self.by_due_ms, later).into_values().flatten());
-        // Under the lock, no wait can arrive between the last look and the task's end.
-        let mut queues = self.group.client.0.wait_queues.lock();
-        due.extend(std::iter::from_fn(|| self.arriving.try_recv().ok()));
-        if due.is_empty() && self.by_due_ms.is_empty() {
-            queues.remove(&(self.group.stream.clone(), self.group.name.clone()));
-            return None;
+        let mut due =
+            Vec::from_iter(std::mem::replace(&mut self.by_due_ms, later).into_values().flatten());
+        {
+            // Under the lock, no wait can arrive between the last look and the task's end.
+            let mut queues = self.group.client.0.wait_queues.lock();
+            new.extend(std::iter::from_fn(|| self.arriving.try_recv().ok()));
+            if new.is_empty() && due.is_empty() && self.by_due_ms.is_empty() {
+                queues.remove(&(self.group.stream.clone(), self.group.name.clone()));
+                return None;
+            }
+        }
+        for wait in new {
+            match wait.pace {
+                Pace::Watched => self.read_later(wait),
+                Pace::Polled => due.push(wait),
+            }
         }
         Some(due)
     }
@@ -102,28 +129,41 @@ impl Task {
     }
 
     fn note(&mut self, wait: Wait, job: v1::Job) {
-        let keeps_outcomes = job.keeps_outcomes;
-        let outcome = match JobState::from(job) {
-            state if state.has_ended() => Ok(state),
-            _ if !keeps_outcomes => {
-                Err(no_outcome("the group keeps no outcomes; set `keep_outcomes`".to_owned()))
-            }
-            JobState::Unknown => Err(no_outcome(format!(
-                "the group doesn't have the job {}, and has no outcome of it",
-                wait.id
-            ))),
-            _ if wait.began.elapsed() >= wait.timeout => Err(timed_out(wait.id, wait.timeout)),
-            _ => return self.read_later(wait),
+        let outcome = match outcome_of(wait.id, job) {
+            Some(outcome) => outcome,
+            None if wait.began.elapsed() >= wait.timeout => Err(timed_out(wait.id, wait.timeout)),
+            None => return self.read_later(wait),
         };
         drop(wait.outcome.send(outcome));
     }
 
     fn read_later(&mut self, wait: Wait) {
         let (least, most) = limits::JOB_READ_INTERVAL_MS.into_inner();
-        let interval_ms = (ms_since(wait.began) / 8).clamp(least, most).next_power_of_two();
+        let interval_ms = match wait.pace {
+            // A shorter timeout is noticed only by a read, so such a wait is polled as well.
+            Pace::Watched if wait.timeout >= limits::JOB_FIRST_READ_TIME => {
+                limits::JOB_READ_AGAIN_MS
+            }
+            _ => (ms_since(wait.began) / 8).clamp(least, most).next_power_of_two(),
+        };
         let due_ms = (ms_since(self.began) + 1).next_multiple_of(interval_ms);
         self.by_due_ms.entry(due_ms).or_default().push(wait);
     }
+}
+
+/// `None` if the job is worth waiting for.
+fn outcome_of(id: EntryId, job: v1::Job) -> Option<Result<JobState, Error>> {
+    let keeps_outcomes = job.keeps_outcomes;
+    Some(match JobState::from(job) {
+        state if state.has_ended() => Ok(state),
+        _ if !keeps_outcomes => {
+            Err(no_outcome("the group keeps no outcomes; set `keep_outcomes`".to_owned()))
+        }
+        JobState::Unknown => Err(no_outcome(format!(
+            "the group doesn't have the job {id}, and has no outcome of it"
+        ))),
+        _ => return None,
+    })
 }
 
 fn timed_out(id: EntryId, timeout: Duration) -> Error {

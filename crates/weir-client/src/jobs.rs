@@ -6,6 +6,7 @@ use crate::call::{Route, method};
 use crate::error::Effect;
 use crate::groups::about;
 use crate::shared_reads::{Read, ReadResult};
+use crate::shared_writes::{Repeating, Write, WriteResult, mismatch};
 use crate::{ConsumerGroup, Detail, EntryId, Error, JobState};
 
 impl ConsumerGroup {
@@ -38,9 +39,13 @@ impl ConsumerGroup {
         let id = Some(id.into());
         let reason = reason.into();
         let message = about!(self, CancelJobRequest { id, reason });
-        let first =
-            self.client.unary(Effect::Write, message.clone(), method!(groups, cancel_job)).await;
-        let Err(unknown @ Error::Unknown(_)) = first else { return first.map(Into::into) };
+        let first = Write::CancelJob(message.clone());
+        let unknown = match self.client.write_shared(first, Repeating::IfUnsent).await {
+            Ok(WriteResult::CancelJob(job)) => return Ok(job.into()),
+            Ok(_) => return Err(mismatch()),
+            Err(unknown @ Error::Unknown(_)) => unknown,
+            Err(error) => return Err(error),
+        };
         // A group without outcomes forgets a job that the first attempt has cancelled, and that job may be running.
         let repeated =
             self.client.idempotent(message, method!(groups, cancel_job)).await.map(JobState::from);

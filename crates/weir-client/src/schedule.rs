@@ -7,10 +7,11 @@ use futures::stream::BoxStream;
 use weir_proto::v1;
 use weir_proto::v1::schedule_request::Due;
 
-use crate::call::{Route, method};
+use crate::call::method;
 use crate::entry::{field_messages, fields_of};
 use crate::error::Effect;
 use crate::policy::{ms, since_epoch};
+use crate::shared_writes::{Repeating, Write, WriteResult, mismatch};
 use crate::{Client, Detail, Error, IntoBytes, limits, pages};
 
 /// An entry to append later, for [`Client::schedule`].
@@ -182,7 +183,6 @@ impl Client {
             Timing::Once(when) => when.into(),
             Timing::Repeating(repeat) => Due::Repeat(repeat.into()),
         };
-        let route = Route::LeaderOf(schedule.stream.clone());
         let message = v1::ScheduleRequest {
             stream_bytes: schedule.stream,
             fields: field_messages(schedule.fields),
@@ -191,12 +191,8 @@ impl Client {
             replace,
             ..Default::default()
         };
-        let response = if is_repeatable {
-            self.idempotent_on(route, message, method!(streams, schedule)).await
-        } else {
-            self.unary_on(route, Effect::Write, message, method!(streams, schedule)).await
-        };
-        match response {
+        let repeating = if is_repeatable { Repeating::Always } else { Repeating::IfUnsent };
+        match self.write_shared(Write::Schedule(message), repeating).await {
             Ok(_) => Ok(name),
             Err(Error::Unknown(mut detail)) => {
                 let name = String::from_utf8_lossy(&name).into_owned();
@@ -220,7 +216,10 @@ impl Client {
         let stream_bytes = stream.into_bytes();
         let name_bytes = name.into_bytes();
         let message = v1::UnscheduleRequest { stream_bytes, name_bytes, ..Default::default() };
-        Ok(self.unary(Effect::Write, message, method!(streams, unschedule)).await?.existed)
+        match self.write_shared(Write::Unschedule(message), Repeating::IfUnsent).await? {
+            WriteResult::Unschedule(response) => Ok(response.existed),
+            _ => Err(mismatch()),
+        }
     }
 
     /// Lists the scheduled entries of a stream, in the order in which they are due.

@@ -1,24 +1,21 @@
-//! Lets concurrent small reads share `ReadMany` calls to their leaders. `docs/internals/design/leaders.md` has the design.
+//! Lets concurrent small reads share batches to their leaders. `docs/internals/design/leaders.md` has the design.
 //!
-//! A shared call is tried once. A read that it leaves without a result *goes alone*: its caller makes the read's own
+//! A batch is tried once. A read that it leaves without a result *goes alone*: its caller makes the read's own
 //! call, with the usual retries.
 
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
 use weir_proto::v1;
 pub(crate) use weir_proto::v1::read::Read;
 pub(crate) use weir_proto::v1::read_result::Result as ReadResult;
 
 use crate::by_leader::ByLeader;
+use crate::call_many::BATCHES_MAX;
 use crate::connect::{ChosenNode, Leader};
-use crate::error::{Effect, NextStep, failure, next_step};
+use crate::error::failure;
 use crate::{Client, Error, limits};
-
-/// With so many calls under way, further reads gather. With only one, a shard without a leader would hold up all others.
-const CALLS_MAX: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct SharedReads(Mutex<Queue>);
@@ -26,7 +23,7 @@ pub(crate) struct SharedReads(Mutex<Queue>);
 #[derive(Default)]
 struct Queue {
     waiting: ByLeader<Waiting>,
-    /// The tasks that make calls. The last one ends only when no read waits.
+    /// The tasks that send batches. The last one ends only when no read waits.
     senders_count: usize,
 }
 
@@ -36,7 +33,7 @@ struct Waiting {
     answer: oneshot::Sender<Result<ReadResult, Error>>,
 }
 
-/// A task that makes one shared call after the other.
+/// A task that sends one batch after the other.
 struct Sender {
     client: Client,
     /// Whether it has found no more reads.
@@ -44,7 +41,7 @@ struct Sender {
 }
 
 impl Client {
-    /// Runs a read in a shared call. Returns `None` if it must go alone.
+    /// Runs a read in a batch. Returns `None` if it must go alone.
     pub(crate) async fn read_shared(
         &self,
         stream: &[u8],
@@ -56,7 +53,7 @@ impl Client {
         let needs_sender = {
             let mut queue = self.0.shared_reads.0.lock();
             queue.waiting.push(leader, Waiting { read, answer });
-            let needs_sender = queue.senders_count < CALLS_MAX;
+            let needs_sender = queue.senders_count < BATCHES_MAX;
             queue.senders_count += usize::from(needs_sender);
             needs_sender
         };
@@ -89,27 +86,12 @@ impl Sender {
         Some((leader, reads))
     }
 
-    /// `None` if the whole call has failed.
+    /// `None` if the whole batch has failed.
     async fn call(&self, node: &ChosenNode, reads: &[Waiting]) -> Option<Vec<v1::ReadResult>> {
         let client = &self.client;
-        let limit = limits::TURN_MIN.min(client.0.timeout / 4);
         let reads = reads.iter().map(|it| v1::Read { read: Some(it.read.clone()) }).collect();
-        let mut request = client.request(v1::ReadManyRequest { reads });
-        request.set_timeout(limit);
-        match timeout(limit, node.reads().read_many(request)).await {
-            Ok(Ok(response)) => {
-                let v1::ReadManyResponse { results, leaders } = response.into_inner();
-                client.note_leaders(&leaders);
-                return Some(results);
-            }
-            Ok(Err(status)) => {
-                if let NextStep::Retry { leader, .. } = next_step(&status, Effect::Read) {
-                    client.leave(node, leader.as_deref());
-                }
-            }
-            Err(_) => client.leave(node, None),
-        }
-        None
+        let batch = v1::CallManyRequest { reads, ..Default::default() };
+        Some(client.call_many(node, batch, client.batch_limit()).await.ok()?.reads)
     }
 
     /// Returns the reads for which the response had no room.
@@ -134,8 +116,8 @@ impl Sender {
     }
 }
 
-/// After a failed call, or at the end of the runtime, all waiting reads go alone. In an outage they would otherwise wait
-/// for one failed call after another.
+/// After a failed batch, or at the end of the runtime, all waiting reads go alone. In an outage they would otherwise wait
+/// for one failed batch after another.
 impl Drop for Sender {
     fn drop(&mut self) {
         if !self.is_done {

@@ -9,6 +9,7 @@ mod payloads;
 mod producers;
 mod proxies;
 mod scenarios;
+mod small_calls;
 
 use std::fs;
 use std::path::PathBuf;

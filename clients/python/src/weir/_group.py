@@ -2,11 +2,13 @@
 
 from typing import Self, Unpack
 
-from ._entry import Seconds, ms
+from ._entry import Seconds, job_id_message, ms
 from ._group_calls import Depth, GroupCalls, JobType, Redriven
 from ._job_state import JobState
 from ._policy import Options
+from ._steps import drive
 from ._transport import Transport
+from ._waits import Wait, long_polls
 from ._worker import Worker
 from ._worker_plan import WorkerPlan
 
@@ -42,11 +44,12 @@ class Group(GroupCalls[Transport, Worker, JobType]):
         return self._transport.run(self._state(job_id))
 
     def wait(self, job_id: str, *, timeout: Seconds | None = None) -> JobState:
-        """Waits until a job is done, dead or cancelled, through any outage of the cluster. All waits share their calls.
+        """Waits until a job is done, dead or cancelled, through any outage of the cluster.
 
         Raises `TimeoutError` after `timeout`, and `NoOutcome` if the job is unknown or the group lacks `keep_outcomes`.
         """
-        return self._transport.waits.wait((self.stream, self.name), job_id, None if timeout is None else ms(timeout) / 1000)
+        wait = Wait((self.stream, self.name), job_id_message(job_id), None if timeout is None else ms(timeout) / 1000)
+        return drive(long_polls(self._transport.nodes, wait), self._transport.perform)
 
     def cancel(self, job_id: str, *, reason: str = "") -> JobState:
         """Ends a job that is not done, and returns the state in which it was. After `running`, the work may still happen.

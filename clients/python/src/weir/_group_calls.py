@@ -136,7 +136,7 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
     def _cancel(self, job_id: str, reason: str) -> Calls[JobState]:
         request = groups_pb2.CancelJobRequest(stream=self.stream, group=self.name, id=job_id_message(job_id), reason=str(reason))
         # A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
-        return state_of((yield Call(lambda node: node.groups.CancelJob, request, repeatable=True, is_conclusive=_is_known)))
+        return state_of((yield Call(lambda node: node.groups.CancelJob, request, repeatable=True, may_share=True, is_conclusive=_is_known)))
 
     def _redrive(self, add_missing: bool) -> Calls[Redriven]:
         request = groups_pb2.RedriveRequest(stream=self.stream, group=self.name, all=True, add_missing=add_missing)

@@ -13,7 +13,13 @@ import grpc
 from ._forks import pollers
 from ._proxy import may_use_proxy
 from ._settings import Settings
-from .v1 import cluster_pb2_grpc, groups_pb2_grpc, reads_pb2_grpc, streams_pb2_grpc
+from .v1 import (
+    calls_pb2_grpc,
+    cluster_pb2_grpc,
+    groups_pb2_grpc,
+    reads_pb2_grpc,
+    streams_pb2_grpc,
+)
 
 # Above the largest entry that a node can be configured for.
 MESSAGE_BYTES_MAX = 72 << 20
@@ -51,6 +57,7 @@ class Connection:
         self.groups = groups_pb2_grpc.GroupsStub(channel)
         self.cluster = cluster_pb2_grpc.ClusterStub(channel)
         self.reads = reads_pb2_grpc.ReadsStub(channel)
+        self.calls = calls_pb2_grpc.CallsStub(channel)
         self.open_calls_count = 0
 
 

@@ -50,7 +50,7 @@ class Call(NamedTuple):
     request: Message
     repeatable: bool
     may_share: bool = False
-    """Whether it is a small read that first tries to share a call with others."""
+    """Whether it is a small read or write that first tries to share a call with others."""
     is_conclusive: Callable[[Any], bool] = lambda _: True
     """Whether a response tells what has happened, even if an earlier attempt has taken effect."""
 
@@ -82,6 +82,8 @@ class Nodes:
         self.start_probe: Callable[[Send], None] = lambda _: None
         """Set by the transport, which sends the request in the background, and passes the response's headers to `note_probe`."""
         self.timeout = settings.timeout
+        self.batch_limit = min(FIRST_ATTEMPT, self.timeout / 4)
+        """The seconds for a batch of small calls that may be repeated."""
         self._has_answer = False
         self._served: set[type] = set()
         """The types of the requests that have worked. Each method has a type of its own."""
@@ -203,11 +205,10 @@ class Nodes:
         if time.monotonic() >= deadline:
             raise Unavailable.after(error, "no node has served the read in time") from None
 
-    def attempts(self, call: Call, deadline: float) -> Steps[Any]:
-        """Sends a request until a node answers it, or it must not be sent again."""
+    def attempts(self, call: Call, deadline: float, *, may_have_happened: bool = False) -> Steps[Any]:
+        """Sends a request until a node answers it, or it must not be sent again. It `may_have_happened` in a batch before."""
         method, request, repeatable, _, is_conclusive = call
         limit = FIRST_ATTEMPT
-        may_have_happened = False
         for pause in pauses():
             began = time.monotonic()
             node = self.node_for(_stream_in(request))

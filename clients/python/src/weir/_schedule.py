@@ -29,7 +29,7 @@ def schedule(stream: str, fields: Fields, when: When, timeout: float, tracing: T
     request = _request(stream, fields, when)
     try:
         with tracing.sending(stream, request):
-            yield Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout))
+            yield Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout), may_share=True)
     except UnknownOutcome as error:
         error.metadata["name"] = request.name
         raise
@@ -38,7 +38,7 @@ def schedule(stream: str, fields: Fields, when: When, timeout: float, tracing: T
 
 def unschedule(stream: str, name: str) -> Calls[bool]:
     request = streams_pb2.UnscheduleRequest(stream=stream, name=name)
-    return bool((yield Call(lambda node: node.streams.Unschedule, request, repeatable=False)).existed)
+    return bool((yield Call(lambda node: node.streams.Unschedule, request, repeatable=False, may_share=True)).existed)
 
 
 def _request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleRequest:

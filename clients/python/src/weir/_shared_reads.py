@@ -6,26 +6,25 @@ the usual retries.
 
 import asyncio
 import threading
-import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any, NamedTuple
 
-import grpc
 from google.protobuf.message import Message
 
 from ._callers import Caller, tell_callers
 from ._errors import Error, Failure, error_in
 from ._node import Node
-from ._nodes import FIRST_ATTEMPT, Nodes, Steps
+from ._nodes import Nodes, Steps
 from .v1 import groups_pb2, reads_pb2
 
-_READS_MAX = 1000
+# The most reads, writes or waits in one request: as many as a node accepts.
+BATCH_COUNT_MAX = 1000
 
 # With so many calls under way, further reads gather. With only one, a shard without a leader would hold up all others.
-_CALLS_MAX = 4
+BATCHES_MAX = 4
 
 SmallRead = reads_pb2.LastEntryRequest | groups_pb2.GetGroupRequest | groups_pb2.GetJobsRequest
 
@@ -98,11 +97,11 @@ class SharedReads:
 
     def _take_call(self) -> Steps[None] | None:
         """The leaders take turns."""
-        if self._calls_count == _CALLS_MAX or not self._by_leader:
+        if self._calls_count == BATCHES_MAX or not self._by_leader:
             return None
         leader = next(iter(self._by_leader))
         waiting = self._by_leader.pop(leader)
-        reads = [waiting.popleft() for _ in range(min(len(waiting), _READS_MAX))]
+        reads = [waiting.popleft() for _ in range(min(len(waiting), BATCH_COUNT_MAX))]
         if waiting:
             self._by_leader[leader] = waiting
         self._calls_count += 1
@@ -130,7 +129,7 @@ class SharedReads:
         nodes = self._nodes
         node = nodes.node_at(leader)
         request = reads_pb2.ReadManyRequest(reads=[read.message for read in reads])
-        response = yield from nodes.once(node, node.reads.ReadMany, request, min(FIRST_ATTEMPT, nodes.timeout / 4))
+        response = yield from nodes.once(node, node.reads.ReadMany, request, nodes.batch_limit)
         if isinstance(response, Failure):
             return None
         nodes.note_leaders(response.leaders)

@@ -9,7 +9,6 @@ from typing import Any, TypeVar
 
 import grpc
 
-from ._blocking_waits import BlockingWaits
 from ._forks import pollers
 from ._node import Node
 from ._nodes import Call, Calls, Nodes, Send, Step, Steps
@@ -32,18 +31,12 @@ class Transport:
         self._of_parents: list[Node] = []
         self._worker_stops: list[Callable[[], None]] = []
         self._before_closing: Callable[[], None] | None = None
-        self._waits = BlockingWaits(self.run)
         self._reads = SharedReads(self._nodes, self.start)
 
     @property
     def nodes(self) -> Nodes:
         self.reconnect_if_forked()
         return self._nodes
-
-    @property
-    def waits(self) -> BlockingWaits:
-        self.reconnect_if_forked()
-        return self._waits
 
     @property
     def reads(self) -> SharedReads:
@@ -56,7 +49,6 @@ class Transport:
             # The locks of inherited channels may be held by threads that a child lacks, so it must not even free them.
             self._of_parents += self._nodes.connect()
             self._worker_stops = []
-            self._waits = BlockingWaits(self.run)
             self._reads = SharedReads(self._nodes, self.start)
             self._process = os.getpid()
 

@@ -21,7 +21,7 @@ use crate::{installed, nodes_from, value};
 const STREAMS: [&str; 3] = ["jobs", "more:{b}", "a"];
 
 /// The sum of a counter over the nodes that run.
-fn total(cluster: &Cluster, series: &str) -> u64 {
+pub(super) fn total(cluster: &Cluster, series: &str) -> u64 {
     let pages = cluster.nodes.iter().filter_map(|node| http_get(&node.http(), "/metrics").ok());
     let count_in =
         |page: &str| page.lines().find_map(|it| it.strip_prefix(series)?.trim().parse().ok());

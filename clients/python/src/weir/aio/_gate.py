@@ -13,6 +13,11 @@ _CALLS_MAX = 200
 _PLACE_TIME = 1.0
 
 
+def expired() -> Unavailable:
+    """The error of a call whose timeout has passed before its turn."""
+    return Unavailable("no node has served the calls before this one in time")
+
+
 class Gate:
     def __init__(self, timeout: float) -> None:
         self._timeout = timeout
@@ -20,9 +25,9 @@ class Gate:
         self._answered_at = 0.0
 
     @asynccontextmanager
-    async def turn(self) -> AsyncIterator[float]:
-        """Gives the call's deadline. Its wait counts only since a call was last answered."""
-        called_at = time.monotonic()
+    async def turn(self, since: float | None = None) -> AsyncIterator[float]:
+        """Gives the call's deadline. Its wait, which may have begun elsewhere, counts only since a call was last answered."""
+        called_at = time.monotonic() if since is None else since
         await self._places.acquire()
 
         def leave() -> None:
@@ -34,7 +39,7 @@ class Gate:
         try:
             deadline = max(called_at, self._answered_at) + self._timeout
             if deadline <= time.monotonic():
-                raise Unavailable("no node has served the calls before this one in time")
+                raise expired()
             yield deadline
             self._answered_at = time.monotonic()
         except Error as error:

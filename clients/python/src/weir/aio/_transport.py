@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
 
@@ -17,6 +17,8 @@ from .._settings import Settings
 from .._shared_reads import SharedReads, SmallRead
 from .._steps import drive_async
 from ._gate import Gate
+from ._job_watches import JobWatches
+from ._shared_writes import SharedWrites, SmallWrite
 from ._tasks import finish_in_background, result_of
 from ._waits import AsyncWaits
 
@@ -48,6 +50,8 @@ class Transport:
         session = self.session
         if isinstance(call.request, SmallRead) and call.may_share and (response := await session.shared_reads.read_async(call.request)) is not None:
             return response
+        if isinstance(call.request, SmallWrite) and call.may_share:
+            return await session.shared_writes.write(call, call.request)
         async with session.unary_calls.turn() as deadline:
             return await session.call(call, deadline)
 
@@ -66,7 +70,9 @@ class Session:
         self.followers = Gate(nodes.timeout)
         self.appender = Appender(nodes, self._start_batch)
         self.shared_reads = SharedReads(nodes, self._start)
-        self.waits = AsyncWaits(self.call)
+        self.shared_writes = SharedWrites(nodes, self.unary_calls, self._start_sending, self._perform)
+        self._watches = JobWatches(nodes)
+        self.waits = AsyncWaits(self.call, self._watches)
         self.worker_stops: dict[asyncio.Task[None], Callable[[], None]] = {}
         self._sending: set[asyncio.Task[None]] = set()
         self._probes: set[asyncio.Task[None]] = set()
@@ -88,9 +94,13 @@ class Session:
         self._start(self.appender.attempts(batch))
 
     def _start(self, steps: Steps[None]) -> None:
-        task = finish_in_background(drive_async(steps, self._perform))
+        self._start_sending(drive_async(steps, self._perform))
+
+    def _start_sending(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = finish_in_background(work)
         self._sending.add(task)
         task.add_done_callback(self._sending.discard)
+        return task
 
     def _start_probe(self, probe: Send) -> None:
         async def send() -> None:
@@ -115,5 +125,6 @@ class Session:
             await asyncio.wait(self._sending)
         for probe in self._probes:
             probe.cancel()
+        await self._watches.close()
         for channel in self.nodes.close():
             await channel.close()
