@@ -54,9 +54,11 @@ export class CallMany {
       const number = call.expect({ onAnswer, onEnd });
       const giveUp = () => {
         if (!call.awaits(number)) return;
+        const failure = new WeirError("the node has not answered in time");
+        if (!call.hasBegun) return call.abandon(failure);
         call.retire();
         call.forget(number);
-        onEnd(new WeirError("the node has not answered in time"), true);
+        onEnd(failure, true);
       };
       const timeoutMs = Math.min(Math.ceil(limitMs), TIMER_MS_MAX);
       // If the event loop was blocked, it first reads the response that has come meanwhile.

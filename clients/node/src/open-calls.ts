@@ -37,7 +37,7 @@ export class OpenCalls<Request, Response, Answer> {
 
   /** Ends the newest call of each node, without waiting for its answers. */
   close(): void {
-    for (const call of this.#byNode.values()) call.abandon();
+    for (const call of this.#byNode.values()) call.abandon(new WeirError("the client is closed"));
   }
 }
 
@@ -64,6 +64,11 @@ export class OpenCall<Request, Response, Answer> {
   /** Whether the node has just shown that it is there. */
   get isFresh(): boolean {
     return performance.now() - this.#answeredAt < LINGER_MS;
+  }
+
+  /** False while it is certain that nothing has been sent. */
+  get hasBegun(): boolean {
+    return this.#call !== undefined;
   }
 
   awaits(number: number): boolean {
@@ -94,10 +99,11 @@ export class OpenCall<Request, Response, Answer> {
     if (this.#listeners.size === 0) this.#end();
   }
 
-  abandon(): void {
+  /** Ends the call without waiting for its answers. */
+  abandon(failure: WeirError): void {
     if (this.#listeners.size === 0) this.retire();
     else this.#call?.cancel();
-    this.#fail(new WeirError("the client is closed"), this.#call !== undefined);
+    this.#fail(failure, this.hasBegun);
   }
 
   /** A trace would show a cancelled call as an error, so the node gets the time to end it. */

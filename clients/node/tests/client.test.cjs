@@ -18,12 +18,12 @@ async function nextEntry(client, stream, after = "0") {
 
 /**
  * A node that answers each append with the id 7-0, unless `onRequest` returns an error. Returns a client of it.
- * @type {(t: import("node:test").TestContext, onRequest: (call: object, appends: object[]) => unknown, format?: string) => Promise<Client>}
+ * @type {(t: import("node:test").TestContext, onRequest: (call: object, appends: object[]) => unknown, headers?: object) => Promise<Client>}
  */
-async function fakeNode(t, onRequest, format = "17") {
+async function fakeNode(t, onRequest, headers = {}) {
   /** @type {grpc.handleBidiStreamingCall<object, object>} */
   const answer = (call) => {
-    call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": format }));
+    call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": "17", ...headers }));
     call.on("end", () => call.end());
     call.on("data", ({ appends }) => {
       const error = onRequest(call, appends);
@@ -172,15 +172,13 @@ test("a client with one address connects anew", async (t) => {
 });
 
 test("a client repeats the fences that it has learnt, and warns of another cluster", async (t) => {
-  let said = { "weir-cluster": "new", "weir-fences": "old:7" };
+  const said = { "weir-cluster": "new", "weir-fences": "old:7" };
   const received = [];
-  const client = await fakeNode(t, (call) => {
-    received.push(call.metadata.get("weir-fences")[0]);
-    call.sendMetadata(grpc.Metadata.fromHttp2Headers(said));
-  });
+  const client = await fakeNode(t, (call) => void received.push(call.metadata.get("weir-fences")[0]), said);
   const warn = t.mock.method(process, "emitWarning", () => {});
   await client.append("s", { n: 1 });
-  said = { "weir-cluster": "other" };
+  said["weir-cluster"] = "other";
+  delete said["weir-fences"];
   await client.append("s", { n: 2 });
   await client.append("s", { n: 3 });
   assert.deepEqual([received[0], received.at(-1)], [undefined, "old:7"]);
@@ -361,7 +359,7 @@ test("nothing is sent to a cluster that is too old", async (t) => {
   const count = (_, appends) => {
     appendsCount += appends.length;
   };
-  const client = await fakeNode(t, count, "16");
+  const client = await fakeNode(t, count, { "weir-format": "16" });
   await assert.rejects(client.append("s", { n: 1 }), { reason: "FORMAT_TOO_OLD" });
   await assert.rejects(all(client.follow("s")), { reason: "FORMAT_TOO_OLD" });
   assert.equal(appendsCount, 0);

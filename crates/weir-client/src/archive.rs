@@ -13,7 +13,7 @@ impl Client {
     /// [`Scrubbed::next`] until that is `None`.
     ///
     /// # Errors
-    /// [`Error::Unexpected`] from a node of a version without this method; or the call fails.
+    /// If the call fails.
     pub async fn scrub(&self, from: Option<ScrubCursor>) -> Result<Scrubbed, Error> {
         self.unary(Effect::Read, v1::ScrubRequest { from }, method!(cluster, scrub)).await
     }

@@ -61,6 +61,18 @@ impl Client {
         self.unary_on(Route::AnyNode, effect, message, send).await
     }
 
+    /// A read that skips [`Client::check_cluster`], because it may have to explain why that fails.
+    pub(crate) async fn read_in_any_format<M: Clone, T, F>(
+        &self,
+        message: M,
+        send: impl Fn(ChosenNode, Request<M>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.unary_since(Instant::now(), Route::AnyNode, Effect::Read, message, send).await
+    }
+
     /// Sends a message until a node answers or the call must not be retried.
     pub(crate) async fn unary_on<M: Clone, T, F>(
         &self,
@@ -195,7 +207,7 @@ impl Client {
         self.call_with(retries, route, Effect::Read, attempt).await
     }
 
-    async fn call_with<T, F>(
+    pub(crate) async fn call_with<T, F>(
         &self,
         mut retries: Retries,
         route: Route,

@@ -13,11 +13,7 @@ use crate::many::timed_out;
 use crate::open_calls::Method;
 use crate::{Client, Error, limits};
 
-/// With so many batches of one kind under way, further calls gather. With only one, a shard without a leader would hold up
-/// all others.
-pub(crate) const BATCHES_MAX: usize = 4;
-
-pub(crate) struct CallMany;
+struct CallMany;
 
 impl Method for CallMany {
     type Question = v1::CallManyRequest;
@@ -56,7 +52,7 @@ impl Client {
         limit: Duration,
     ) -> Result<v1::CallManyResponse, Error> {
         batch.timeout_ms = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX).max(1);
-        let answer = timeout(limit, self.0.batch_calls.ask(self, node, batch)).await;
+        let answer = timeout(limit, self.ask::<CallMany>(&self.0.batch_calls, node, batch)).await;
         let (error, leader) = match answer {
             Ok(Ok(response)) => return Ok(response),
             Ok(Err(NextStep::Retry { error, leader, .. })) => (error, leader),

@@ -22,19 +22,18 @@ use tokio::time::Instant;
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
+use weir_proto::v1;
 use weir_proto::v1::calls_client::CallsClient;
 use weir_proto::v1::cluster_client::ClusterClient;
 use weir_proto::v1::groups_client::GroupsClient;
 use weir_proto::v1::streams_client::StreamsClient;
 
-use crate::call_many::CallMany;
+use crate::call_queues::CallQueues;
 use crate::gate::Gates;
-use crate::job_watch::WaitForJobs;
-use crate::open_calls::OpenCalls;
 use crate::shared_reads::SharedReads;
-use crate::shared_writes::SharedWrites;
 use crate::spans::Tracing;
 use crate::wait_queues::WaitQueues;
+use crate::write_queue::WriteQueue;
 use crate::{Error, Producer, limits};
 use clusters::{KnownClusters, NodeChannel};
 pub(crate) use leaders::Leader;
@@ -77,12 +76,14 @@ pub(crate) struct Inner {
     pub(crate) timeout: Duration,
     /// The newest format that the cluster has reported. It is never lowered.
     pub(crate) format: AtomicU32,
+    /// Held while a call asks for the format, so that a burst of first calls asks only once.
+    pub(crate) asking_for_format: tokio::sync::Mutex<()>,
     pub(crate) gates: Gates,
     pub(crate) wait_queues: WaitQueues,
     pub(crate) shared_reads: SharedReads,
-    pub(crate) shared_writes: SharedWrites,
-    pub(crate) batch_calls: OpenCalls<CallMany>,
-    pub(crate) wait_calls: OpenCalls<WaitForJobs>,
+    pub(crate) write_queue: Mutex<WriteQueue>,
+    pub(crate) batch_calls: CallQueues<v1::CallManyRequest, v1::CallManyResponse>,
+    pub(crate) wait_calls: CallQueues<v1::JobWait, Option<v1::job_wait_result::Result>>,
     builder: Builder,
     /// Runs the connections.
     pub(crate) runtime: Handle,
@@ -207,11 +208,12 @@ impl Builder {
             timeout,
             format: AtomicU32::new(0),
             gates: Gates::default(),
+            asking_for_format: tokio::sync::Mutex::default(),
             wait_queues: WaitQueues::default(),
             shared_reads: SharedReads::default(),
-            shared_writes: SharedWrites::default(),
-            batch_calls: OpenCalls::default(),
-            wait_calls: OpenCalls::default(),
+            write_queue: Mutex::default(),
+            batch_calls: CallQueues::default(),
+            wait_calls: CallQueues::default(),
             builder: self,
             runtime: Handle::current(),
         };

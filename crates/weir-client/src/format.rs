@@ -2,9 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
+use tokio::time::timeout_at;
 use tonic::Status;
 
+use crate::call::{Retries, Route};
 use crate::error::Effect;
+use crate::gate::expired;
 use crate::{Client, Detail, Error};
 
 /// The format of the previous release, 0.8.0, which every request on streams and groups needs.
@@ -21,7 +24,14 @@ impl Client {
 
     /// Fails unless the cluster uses at least this format.
     pub(crate) async fn require_format(&self, needed: u32) -> Result<(), Error> {
-        if self.0.format.load(Ordering::Relaxed) >= needed {
+        let has_it = || self.0.format.load(Ordering::Relaxed) >= needed;
+        if has_it() {
+            return Ok(());
+        }
+        let retries = Retries::new(self);
+        let asking = timeout_at(retries.deadline, self.0.asking_for_format.lock()).await;
+        let _asking = asking.map_err(|_| expired())?;
+        if has_it() {
             return Ok(());
         }
         let attempt = async |node| {
@@ -33,14 +43,8 @@ impl Client {
                 Err(Status::unavailable("the node is not ready"))
             }
         };
-        let used = self
-            .0
-            .gates
-            .reads
-            .in_turn(self.0.timeout, |_| self.call(Effect::Read, attempt))
-            .await?
-            .format
-            .max(1);
+        let used =
+            self.call_with(retries, Route::AnyNode, Effect::Read, attempt).await?.format.max(1);
         self.0.format.fetch_max(used, Ordering::Relaxed);
         if used >= needed {
             return Ok(());

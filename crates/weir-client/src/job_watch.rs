@@ -10,7 +10,7 @@ use crate::groups::about;
 use crate::open_calls::Method;
 use crate::{Client, ConsumerGroup, EntryId};
 
-pub(crate) struct WaitForJobs;
+struct WaitForJobs;
 
 impl Method for WaitForJobs {
     type Question = v1::JobWait;
@@ -46,7 +46,8 @@ impl ConsumerGroup {
         client.check_cluster().await.ok()?;
         let id = Some(id.into());
         let node = client.node_for(&self.stream);
-        match client.0.wait_calls.ask(client, &node, about!(self, JobWait { id })).await.ok()?? {
+        let wait = about!(self, JobWait { id });
+        match client.ask::<WaitForJobs>(&client.0.wait_calls, &node, wait).await.ok()?? {
             Outcome::Job(job) => Some(job),
             Outcome::Failure(_) => None,
         }

@@ -10,6 +10,7 @@ pub mod backup;
 mod by_leader;
 mod call;
 mod call_many;
+mod call_queues;
 mod clock;
 mod cluster;
 mod conditional;
@@ -64,6 +65,7 @@ mod users;
 mod wait_queues;
 mod warning;
 mod worker;
+mod write_queue;
 
 pub use archive::{LostEntries, ScrubCursor, Scrubbed};
 pub use atomic::{AppendAll, AppendMulti};

@@ -130,6 +130,10 @@ pub(crate) const NEWER_DELIVERY_WITHIN: Duration = Duration::from_millis(250);
 /// The most tokens of earlier calls that a consumer asks a node to watch: as many as a node does.
 pub(crate) const WATCHED_TOKENS: usize = 10_000;
 
+/// With so many batches of small calls of one kind under way, further calls gather. With only one, a shard without a leader
+/// would hold up all others.
+pub(crate) const BATCHES_MAX: usize = 4;
+
 /// One node's share of a call's timeout.
 pub(crate) fn turn(timeout: Duration, nodes_count: usize) -> Duration {
     let share = timeout.checked_div(u32::try_from(nodes_count).unwrap_or(u32::MAX));

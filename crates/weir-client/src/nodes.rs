@@ -12,8 +12,7 @@ impl Client {
     /// Checks that a new node and the members reach each other, and changes nothing.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the node runs and an address does not work, [`Error::Unexpected`] from
-    /// a node of a version without this method; or the call fails.
+    /// [`Error::Invalid`] if the node runs and an address does not work; or the call fails.
     pub async fn check_node(&self, node: Node) -> Result<NodeCheck, Error> {
         let request = v1::CheckNodeRequest { node: Some(node) };
         // As a read it would get only a node's share of the timeout, and a probe may take longer.
@@ -88,7 +87,7 @@ impl Client {
     /// `None` if the answering node was not fenced.
     ///
     /// # Errors
-    /// [`Error::Unexpected`] from a node of a version without fences; or the call fails.
+    /// If the call fails.
     pub async fn lift_fence(&self) -> Result<Option<String>, Error> {
         let lifted = self.idempotent(v1::LiftFenceRequest {}, method!(cluster, lift_fence));
         Ok(lifted.await?.successor_cluster_id)

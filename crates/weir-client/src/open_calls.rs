@@ -1,18 +1,17 @@
-//! `OpenCalls`: for each node, one call of a method whose numbered questions are answered in any order. A call stays open
+//! Keeps one call for each node open, of a method whose numbered questions are answered in any order. A call stays open
 //! while it is in use, and for [`LINGER`] longer.
 
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::call_queues::{CallQueues, Change, Reply};
 use crate::connect::ChosenNode;
 use crate::error::{Effect, NextStep, next_step};
 use crate::{Client, Detail, Error, limits};
@@ -38,89 +37,26 @@ pub(crate) trait Method: 'static {
     fn answers(client: &Client, response: Self::Response) -> Vec<(u64, Self::Answer)>;
 }
 
-pub(crate) struct OpenCalls<M: Method> {
-    /// The task of each node's call, by the node's index.
-    tasks: Mutex<HashMap<usize, mpsc::UnboundedSender<Change<M>>>>,
-    next_number: AtomicU64,
-}
-
-type Reply<M> = oneshot::Sender<Result<<M as Method>::Answer, NextStep>>;
-
-enum Change<M: Method> {
-    Ask { number: u64, question: M::Question, reply: Reply<M> },
-    Withdraw { number: u64 },
-}
-
-/// Withdraws a question when its caller stops waiting.
-struct Asked<M: Method> {
-    number: u64,
-    /// `None` once the question is answered.
-    task: Option<mpsc::UnboundedSender<Change<M>>>,
-}
-
-impl<M: Method> Drop for Asked<M> {
-    fn drop(&mut self) {
-        if let Some(task) = &self.task {
-            drop(task.send(Change::Withdraw { number: self.number }));
-        }
-    }
-}
-
-impl<M: Method> Default for OpenCalls<M> {
-    fn default() -> Self {
-        Self { tasks: Mutex::default(), next_number: AtomicU64::default() }
-    }
-}
-
-impl<M: Method> OpenCalls<M> {
+impl Client {
     /// Fails if the call ends first, with the step that would follow a write.
-    pub(crate) async fn ask(
+    pub(crate) async fn ask<M: Method>(
         &self,
-        client: &Client,
+        queues: &CallQueues<M::Question, M::Answer>,
         node: &ChosenNode,
         question: M::Question,
     ) -> Result<M::Answer, NextStep> {
-        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        let (reply, replied) = oneshot::channel();
-        let task = self.pass_to_task(client, node, Change::Ask { number, question, reply });
-        let mut asked = Asked { number, task: Some(task) };
-        let answer = replied.await;
-        asked.task.take();
-        answer
-            .map_err(|_| NextStep::Fail(Error::Unknown(Detail::new("the runtime has stopped"))))?
-    }
-
-    /// Lets later questions open new calls. The calls that are open now end when they have all their answers.
-    pub(crate) fn retire(&self) {
-        self.tasks.lock().clear();
-    }
-
-    fn pass_to_task(
-        &self,
-        client: &Client,
-        node: &ChosenNode,
-        mut change: Change<M>,
-    ) -> mpsc::UnboundedSender<Change<M>> {
-        let mut tasks = self.tasks.lock();
-        if let Some(task) = tasks.get(&node.index()) {
-            match task.send(change) {
-                Ok(()) => return task.clone(),
-                Err(unsent) => change = unsent.0,
-            }
-        }
-        let (task, changes) = mpsc::unbounded_channel();
-        drop(task.send(change));
-        let call = Call { client: client.clone(), changes, unanswered: HashMap::new() };
-        client.0.runtime.spawn(call.run(client.for_open_call(node)));
-        tasks.insert(node.index(), task.clone());
-        task
+        let start = |changes| {
+            let call = Call::<M> { client: self.clone(), changes, unanswered: HashMap::new() };
+            self.0.runtime.spawn(call.run(self.for_open_call(node)));
+        };
+        queues.ask(node.index(), question, start).await
     }
 }
 
 struct Call<M: Method> {
     client: Client,
-    changes: mpsc::UnboundedReceiver<Change<M>>,
-    unanswered: HashMap<u64, Reply<M>>,
+    changes: mpsc::UnboundedReceiver<Change<M::Question, M::Answer>>,
+    unanswered: HashMap<u64, Reply<M::Answer>>,
 }
 
 impl<M: Method> Call<M> {
@@ -153,7 +89,10 @@ impl<M: Method> Call<M> {
         drop(timeout(LINGER, responses.next()).await);
     }
 
-    fn accept(&mut self, changes: impl Iterator<Item = Change<M>>) -> Vec<M::Request> {
+    fn accept(
+        &mut self,
+        changes: impl Iterator<Item = Change<M::Question, M::Answer>>,
+    ) -> Vec<M::Request> {
         let mut asked = Vec::new();
         let mut withdrawn = Vec::new();
         for change in changes {

@@ -12,7 +12,6 @@ pub(crate) use weir_proto::v1::read::Read;
 pub(crate) use weir_proto::v1::read_result::Result as ReadResult;
 
 use crate::by_leader::ByLeader;
-use crate::call_many::BATCHES_MAX;
 use crate::connect::{ChosenNode, Leader};
 use crate::error::failure;
 use crate::{Client, Error, limits};
@@ -53,7 +52,7 @@ impl Client {
         let needs_sender = {
             let mut queue = self.0.shared_reads.0.lock();
             queue.waiting.push(leader, Waiting { read, answer });
-            let needs_sender = queue.senders_count < BATCHES_MAX;
+            let needs_sender = queue.senders_count < limits::BATCHES_MAX;
             queue.senders_count += usize::from(needs_sender);
             needs_sender
         };

@@ -3,9 +3,6 @@
 //!
 //! A batch is tried once. A write that it leaves without a result *goes alone*: it gets a call of its own, with the usual retries.
 
-mod queue;
-
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Code;
@@ -13,16 +10,13 @@ use weir_proto::v1;
 pub(crate) use weir_proto::v1::write::Write;
 pub(crate) use weir_proto::v1::write_result::Result as WriteResult;
 
-pub(crate) use self::queue::Repeating;
-use self::queue::{Name, Queue, Run, Waiting};
 use crate::call::{Route, method};
 use crate::connect::{ChosenNode, Leader};
 use crate::error::{Effect, failure};
 use crate::many::timed_out;
+pub(crate) use crate::write_queue::Repeating;
+use crate::write_queue::{Name, Run, Waiting, WriteQueue};
 use crate::{Client, Detail, Error, limits};
-
-#[derive(Default)]
-pub(crate) struct SharedWrites(Mutex<Queue>);
 
 /// What a batch has done with a write.
 enum Tried {
@@ -42,7 +36,7 @@ impl Sender {
     async fn run(mut self, repeating: Repeating) {
         let client = &self.client;
         loop {
-            let batch = client.0.shared_writes.0.lock().take_batch(repeating, client.0.timeout);
+            let batch = client.0.write_queue.lock().take_batch(repeating, client.0.timeout);
             let Some((leader, runs)) = batch else { break };
             let sending = tokio::spawn(client.clone().send_batch(leader, runs, repeating));
             // A batch for a shard without a leader may take the whole timeout, and must not stop the others meanwhile.
@@ -58,7 +52,7 @@ impl Sender {
 impl Drop for Sender {
     fn drop(&mut self) {
         if !self.is_done {
-            *self.client.0.shared_writes.0.lock() = Queue::default();
+            *self.client.0.write_queue.lock() = WriteQueue::default();
         }
     }
 }
@@ -74,7 +68,7 @@ impl Client {
         let (answer, answered) = oneshot::channel();
         // Nothing is awaited before this, so the writes of a name take their places in the order in which they are first polled.
         let waiting = Waiting { write, repeating, since: Instant::now(), answer };
-        if self.0.shared_writes.0.lock().push(&name, waiting) {
+        if self.0.write_queue.lock().push(&name, waiting) {
             self.send_next_of(name);
         }
         answered
@@ -85,7 +79,7 @@ impl Client {
     /// Queues a name that has no write under way.
     fn send_next_of(&self, name: Name) {
         let leader = self.leader_of(&name.stream);
-        let needs_sender = self.0.shared_writes.0.lock().make_ready(name, leader);
+        let needs_sender = self.0.write_queue.lock().make_ready(name, leader);
         if let Some(repeating) = needs_sender {
             self.0.runtime.spawn(Sender { client: self.clone(), is_done: false }.run(repeating));
         }
@@ -169,7 +163,7 @@ impl Client {
 
     fn finish(&self, waiting: Waiting, result: Result<WriteResult, Error>) {
         if !result.as_ref().is_err_and(Error::is_temporary) {
-            self.0.shared_writes.0.lock().note_answer();
+            self.0.write_queue.lock().note_answer();
         }
         drop(waiting.answer.send(result));
     }

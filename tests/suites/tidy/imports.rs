@@ -36,6 +36,7 @@ const ORDERS: &[(&str, &[&str])] = &[
             "settings",
             "defaults",
             "backup",
+            "upgrade",
             "membership",
             "split",
             "status",

@@ -165,7 +165,7 @@ fn an_entry_that_is_too_large_for_a_worker_is_named_and_does_not_stop_its_group(
     let mut redis = cluster.client(0);
     assert_eq!(redis.call(&add).unwrap().as_text(), Some("1-1"));
     redis.ask("XADD wide 1-2 n v");
-    for group in ["fetch", "consume", "first-release"] {
+    for group in ["fetch", "consume"] {
         redis.ask(&format!("XGROUP CREATE wide {group} 0"));
     }
     block_on(async {
@@ -193,22 +193,16 @@ fn an_entry_that_is_too_large_for_a_worker_is_named_and_does_not_stop_its_group(
         assert_eq!(results, [i32::from(v1::SettleResult::Settled)]);
 
         let groups = groups.max_decoding_message_size(64 << 20);
-        let consume = async |group: &str, credit_bytes| {
-            let first = v1::ConsumeRequest {
-                stream: "wide".into(),
-                group: group.into(),
-                credit_bytes,
-                ..Default::default()
-            };
-            let credit = v1::ConsumeRequest { credit_entries: 1, ..Default::default() };
-            let requests = futures::stream::iter([first, credit]).chain(futures::stream::pending());
-            let responses = groups.clone().consume(requests).await.unwrap().into_inner();
-            responses.skip(1).next().await.unwrap().map(|response| response.deliveries.len())
+        let first = v1::ConsumeRequest {
+            stream: "wide".into(),
+            group: "consume".into(),
+            credit_entries: 1,
+            ..Default::default()
         };
-        let failed = consume("consume", 0).await.unwrap_err();
+        let requests = futures::stream::iter([first]).chain(futures::stream::pending());
+        let responses = groups.clone().consume(requests).await.unwrap().into_inner();
+        let failed = responses.skip(1).next().await.unwrap().unwrap_err();
         assert!(failed.message().starts_with("entry 1-1 needs"), "{failed:?}");
-        // As the first release of `weir-client` calls, which accepts such an entry.
-        assert_eq!(consume("first-release", 1).await.unwrap(), 1);
     });
     redis.ask("DEL wide");
 }

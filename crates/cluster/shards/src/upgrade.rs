@@ -62,7 +62,8 @@ impl Upgrade {
             Format::OLDEST
         );
         let next_step = format!(
-            "if the other nodes run {}, run `weir upgrade finish`; otherwise start all nodes with this version",
+            "if the other nodes run {}, run `weir upgrade finish`. Otherwise start its old program again, or make a \
+             backup and start all nodes with this version, which can't be undone",
             Format::OLDEST_RELEASE
         );
         self.problems.set(PROBLEM, ProblemKind::OldFormat, cause, next_step);

@@ -39,7 +39,8 @@ pub enum Rejection {
     OldProgram { peer: NodeId, used: Format, known: Format },
     #[error(
         "node {0} runs a version before {release}, which forms no cluster with this one: upgrade all nodes to \
-         {release} first and run `weir upgrade finish`, or stop all nodes and start them with the new version",
+         {release} first and run `weir upgrade finish`, or stop all nodes and start them with the new version, \
+         which can't be undone",
         release = Format::OLDEST_RELEASE
     )]
     TooOldProgram(NodeId),

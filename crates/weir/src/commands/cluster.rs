@@ -96,13 +96,7 @@ async fn connect_to_first(args: &Cluster) -> Result<(Client, NodeStatus), Comman
         }
     };
     match answered {
-        Ok(status) if Format::of(status.format_known) < Format::OLDEST => {
-            Err(CommandError::request(format!(
-                "node {} runs a version before {}: use the `weir` command of that version",
-                status.node_id,
-                Format::OLDEST_RELEASE
-            )))
-        }
+        Ok(status) if is_too_old(&status) => connect_past_old(args, &client, &status).await,
         Ok(status) => Ok((client.clone(), status)),
         Err(error @ Error::Unauthenticated(_)) => Err(failed(args, &error)),
         Err(error) => {
@@ -111,6 +105,30 @@ async fn connect_to_first(args: &Cluster) -> Result<(Client, NodeStatus), Comman
             Err(unreachable(args, &error))
         }
     }
+}
+
+fn is_too_old(status: &NodeStatus) -> bool {
+    Format::of(status.format_known) < Format::OLDEST
+}
+
+/// Connects to the nodes that are new enough, after the one with the status `old` has answered first.
+async fn connect_past_old(
+    args: &Cluster,
+    of_all: &Client,
+    old: &NodeStatus,
+) -> Result<(Client, NodeStatus), CommandError> {
+    let mut newer = choice::answers(of_all, &args.addresses()).await;
+    newer.retain(|(_, status)| !is_too_old(status));
+    if newer.is_empty() {
+        return Err(CommandError::request(format!(
+            "node {} runs a version before {}: use the `weir` command of that version, or name an upgraded node with --node",
+            old.node_id,
+            Format::OLDEST_RELEASE
+        )));
+    }
+    let client = client(args, newer.into_iter().map(|(address, _)| address))?;
+    let status = client.status().await.map_err(|error| unreachable(args, &error))?;
+    Ok((client, status))
 }
 
 /// Connects, and does the whole work of a command with the client.

@@ -127,9 +127,9 @@ struct NodeView {
     clock_error_ms: Option<i64>,
     /// The nodes that it must reach before shards can have leaders, as text.
     waits_for: Option<String>,
-    /// `None` if the node did not answer, or is of a version without an archive.
+    /// `None` if the node did not answer.
     archive: Option<ArchiveView>,
-    /// `None` if the node did not answer, or is of a version that doesn't say.
+    /// `None` if the node did not answer.
     resources: Option<ResourcesView>,
 }
 

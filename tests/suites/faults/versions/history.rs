@@ -21,7 +21,7 @@ const ENTRY_BYTES: u64 = 8 << 10;
 
 /// With small checkpoints, the last entries don't wait for a timer to reach the store.
 const SETTINGS: &str =
-    "\n[archive]\nafter_bytes = \"1TiB\"\n[checkpoint]\ndirty_bytes = \"256KiB\"\n";
+    "\n[archive]\nafter_bytes = \"4GiB\"\n[checkpoint]\ndirty_bytes = \"256KiB\"\n";
 
 /// Three times the budget and the stored cluster's other state, plus the least slack.
 const SMALL_FILE_BYTES: u64 = 10 * MIB;
@@ -128,7 +128,7 @@ fn history_leaves_a_released_store_despite_kills_and_every_tool_reads_the_archiv
 
     cluster.stop().unwrap();
     for node in &mut cluster.nodes {
-        edit(&node.file, |text| text.replace("1TiB", "1MiB")).unwrap();
+        edit(&node.file, |text| text.replace("4GiB", "1MiB")).unwrap();
         node.start().unwrap();
     }
     kill_when(&mut cluster, "the first file", |dir| !archive_files(dir).is_empty());

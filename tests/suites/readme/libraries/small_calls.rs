@@ -122,7 +122,10 @@ fn ten_thousand_waits_take_at_most_ten_calls_a_second_at_the_leader_and_at_a_fol
     for (library, index) in LIBRARIES.into_iter().zip([leader, (leader + 1) % 3, (leader + 2) % 3])
     {
         let address = cluster.nodes[index].grpc();
-        let open_calls = || total(&cluster, REQUESTS) - total(&cluster, MESSAGES);
+        let open_calls = || {
+            let messages = total(&cluster, MESSAGES);
+            total(&cluster, REQUESTS) - messages
+        };
         let calls_before = open_calls();
         let began = wait::now();
         let [messages] = growth(&cluster, [MESSAGES], || {

@@ -90,7 +90,9 @@ class _GroupWaits:
         now = time.monotonic()
         wait = entry.wait
         if not entry.withdraw and now >= entry.watch_again_at:
-            entry.withdraw = self._watches.watch(wait, lambda job: self._note_report(entry, job))
+            # The client may be closed. The next read then meets that error.
+            with suppress(ValueError):
+                entry.withdraw = self._watches.watch(wait, lambda job: self._note_report(entry, job))
         wanted_ms = min(max(int((now - wait.began) * 1000) // 8, _INTERVAL_MS_MIN), _INTERVAL_MS_MAX)
         interval_ms = 1 << (wanted_ms - 1).bit_length()
         # A shorter timeout is noticed only by a read, so such a wait is polled as well.

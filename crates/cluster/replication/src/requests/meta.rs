@@ -281,7 +281,8 @@ pub fn check_format_known(
     let me = router.me().node;
     for member in members {
         let peer = router.peer(member);
-        if member != me && !peer.connected {
+        // A node before the previous release runs, but is never connected.
+        if member != me && !peer.connected && peer.format >= Format::OLDEST {
             return Err(Harm::FormatUnconfirmed { member, format });
         }
         let known = if member == me { Format::NEWEST } else { peer.format };

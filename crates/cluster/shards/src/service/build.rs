@@ -118,14 +118,11 @@ impl NodeParts {
             admission.clone(),
             lineage.clone(),
         );
-
         let vacuum = Vacuum::new(parts, groups.clone(), intake.clone(), snapshots.clone());
+        let offload = parts.environment.driver.offload();
         let node = Self {
             leader_transfers: LeaderTransfers::new(parts),
-            figures: Arc::new(FiguresExchange::new(
-                parts.router.clone(),
-                parts.environment.driver.offload(),
-            )),
+            figures: Arc::new(FiguresExchange::new(parts.router.clone(), offload)),
             write_offs: Arc::new(WriteOffs {
                 groups: groups.clone(),
                 router: parts.router.clone(),

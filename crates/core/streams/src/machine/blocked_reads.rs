@@ -85,9 +85,9 @@ impl State {
         }
     }
 
-    /// The greatest id that trims have removed from a stream that is in memory.
-    pub fn max_trimmed_id(&self, key: &[u8]) -> Option<EntryId> {
-        self.loaded(key)?.meta.max_trimmed_id
+    /// The greatest id up to which a stream has no entry; `None` unless it is in memory.
+    pub fn trimmed_up_to(&self, key: &[u8]) -> Option<EntryId> {
+        Some(self.loaded(key)?.trimmed_up_to())
     }
 
     pub(super) fn names_evicted(&self, read: &ReadGroup) -> bool {

@@ -31,8 +31,8 @@ fn schedule(name: &str) -> Write {
 }
 
 fn unschedule(name: &str) -> Write {
-    let (stream, name) = ("s".into(), name.into());
-    Write::Unschedule(v1::UnscheduleRequest { stream, name, ..Default::default() })
+    let name = name.into();
+    Write::Unschedule(v1::UnscheduleRequest { stream: "s".into(), name, ..Default::default() })
 }
 
 #[tokio::test]
@@ -45,7 +45,7 @@ async fn writes_keep_their_order_and_a_refused_batch_ends_the_call_behind_the_ea
         in_time(client.call_many(tokio_stream::iter(batches))).await.unwrap().into_inner();
 
     let response = in_time(responses.message()).await.unwrap().unwrap();
-    assert_eq!((response.number, response.leaders.len()), (7, 1));
+    assert_eq!(response.number, 7);
     let describe = |result: v1::WriteResult| match result.result.unwrap() {
         Outcome::Schedule(it) => it.name,
         Outcome::Unschedule(it) => it.existed.to_string(),
@@ -79,7 +79,8 @@ async fn each_wait_that_is_not_withdrawn_gets_one_result() {
     let mut groups = GroupsClient::new(server.channel().await);
     let job_options = Some(v1::JobOptions { keep_outcomes_ms: 60_000, ..Default::default() });
     let policy = Some(v1::Policy { job_options, ..Default::default() });
-    let (stream, group) = (String::from("s"), String::from("g"));
+    let stream = String::from("s");
+    let group = String::from("g");
     let create = v1::CreateGroupRequest {
         stream: stream.clone(),
         group: group.clone(),

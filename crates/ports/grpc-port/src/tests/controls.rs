@@ -63,18 +63,6 @@ async fn a_patch_changes_only_the_options_that_it_lists() {
 }
 
 #[tokio::test]
-async fn in_an_older_format_an_update_is_the_older_command_unless_the_group_has_controls() {
-    let server = TestServer::start().await;
-    server.shards.script(Ok(Reply::Policy(None)));
-    assert!(matches!(update(&server, None).await, Command::Group(GroupCommand::SetPolicy { .. })));
-    server.shards.script(Ok(Reply::Policy(Some(limited().into()))));
-    assert!(matches!(
-        update(&server, None).await,
-        Command::Group(GroupCommand::UpdatePolicy { .. })
-    ));
-}
-
-#[tokio::test]
 async fn a_worker_that_names_no_controls_finds_its_group_although_it_has_some() {
     let server = TestServer::start().await;
     let mut groups = GroupsClient::new(server.channel().await);

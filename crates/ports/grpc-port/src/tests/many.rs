@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::{FutureExt, StreamExt};
-use shard_api::{Outcome, ProposeError};
-use streams::error::Refusal;
-use streams::reply::Reply;
+use shard_api::ProposeError;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
@@ -42,7 +40,8 @@ async fn responses_come_in_the_order_of_the_requests_even_when_shards_answer_in_
     server.shards.hold();
     let messages: Vec<_> = (0..100).map(|at| message(10 * at..10 * at + at % 10)).collect();
     let sizes: Vec<_> = messages.iter().map(|message| message.appends.len()).collect();
-    let total: usize = sizes.iter().sum();
+    // The appends of a message are joined.
+    let total = sizes.iter().filter(|size| **size > 0).count();
     let responses = streams.append_many(tokio_stream::iter(messages)).await.unwrap();
     let mut responses = responses.into_inner();
     in_time(server.shards.wait_for(|counts| counts.writes >= total)).await;
@@ -69,14 +68,13 @@ async fn responses_come_in_the_order_of_the_requests_even_when_shards_answer_in_
 async fn a_refused_append_does_not_stop_those_after_it() {
     let server = TestServer::start().await;
     let mut streams = server.streams().await;
-    let no: Outcome = Ok(Reply::Refused(Refusal::IdNotAbove));
-    server.shards.script(no);
+    let to_missing = v1::AppendRequest { must_exist: true, ..append("s", "a") };
     let empty = v1::AppendRequest { fields: vec![], ..append("s", "v") };
-    let appends = vec![append("s", "a"), empty, append("s", "b")];
+    let appends = vec![to_missing, empty, append("s", "b")];
     let request = v1::AppendManyRequest { appends };
     let responses = streams.append_many(tokio_stream::once(request)).await.unwrap();
     let results = next(&mut responses.into_inner()).await.unwrap();
-    assert_eq!(results, [Err("ID_NOT_ABOVE".to_owned()), Err("NO_FIELDS".to_owned()), Ok(0)]);
+    assert_eq!(results, [Err("STREAM_NOT_FOUND".to_owned()), Err("NO_FIELDS".to_owned()), Ok(0)]);
 }
 
 /// With all details, the errors of 40,000 appends take 5 MB, and gRPC clients refuse such a
@@ -153,7 +151,7 @@ async fn a_stopping_node_answers_what_it_has_read_and_reports_no_effect_of_the_r
     let mut responses = responses.into_inner();
     requests.send(message(0..2)).await.unwrap();
     requests.send(message(2..3)).await.unwrap();
-    in_time(server.shards.wait_for(|counts| counts.writes >= 3)).await;
+    in_time(server.shards.wait_for(|counts| counts.writes >= 2)).await;
     server.stopping.cancel();
     server.shards.release();
     assert_eq!(next(&mut responses).await.unwrap(), [Ok(0), Ok(1)]);

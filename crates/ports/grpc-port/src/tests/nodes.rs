@@ -139,12 +139,13 @@ async fn a_repeated_replacement_is_begun_only_once() {
 #[tokio::test]
 async fn an_impossible_replacement_is_refused_before_anything_changes() {
     let server = TestServer::start().await;
+    server.shards.update_status(|status| status.node_id_next = 6);
     // At this address every other node would connect to itself.
     let mut nowhere = replace(3, 4);
     nowhere.new_node.as_mut().unwrap().peer = "0.0.0.0:6382".into();
     for (request, code, reason) in [
         (replace(9, 4), Code::NotFound, "NOT_A_MEMBER"),
-        (replace(3, 7), Code::InvalidArgument, "WRONG_NODE_ID"),
+        (replace(3, 5), Code::InvalidArgument, "WRONG_NODE_ID"),
         (replace(0, 4), Code::InvalidArgument, "INCOMPLETE"),
         // The new node's id belongs to a member.
         (replace(3, 1), Code::InvalidArgument, "MEMBER_ALREADY"),

@@ -129,9 +129,10 @@ async fn an_entry_too_large_for_the_client_ends_the_call_after_the_entries_befor
 async fn a_page_of_deleted_entries_does_not_end_the_read() {
     let server = TestServer::start().await;
     fill(&server.shards, "s", entries(200, 10));
-    let deleted = entries(100, 10).into_iter().map(|entry| Entry { fields: None, ..entry });
+    let deleted =
+        entries(PAGE_ENTRIES_FIRST, 10).into_iter().map(|entry| Entry { fields: None, ..entry });
     server.shards.script(Ok(Reply::Entries(deleted.collect())));
-    assert_eq!(pages(&server, all()).await.concat(), (101..=200).collect::<Vec<_>>());
+    assert_eq!(pages(&server, all()).await.concat(), Vec::from_iter(PAGE_ENTRIES_FIRST + 1..=200));
 }
 
 #[tokio::test]

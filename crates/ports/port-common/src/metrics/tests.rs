@@ -130,8 +130,8 @@ async fn every_group_is_shown_by_the_leader_of_its_shard_alone() {
     groups.refresh(&backend, |_, _| None, &clock).await;
     assert_eq!(
         shards.counts().reads,
-        5,
-        "one question for the streams, two for their groups, two for their oldest entries"
+        7,
+        "one question for the streams, two for their groups, two for what holds them, two for their oldest entries"
     );
     assert!(!render(None, &groups, &|_| false).contains("stream=\""));
     let text = render(None, &groups, &|_| true);

@@ -165,8 +165,10 @@ fn a_group_read_is_proposed_only_to_shards_with_something_to_deliver() {
     let merged = vec![found("a1"), ("b2".into(), vec![])];
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Streams(merged))));
 
-    let mut answer = PendingAnswer::read_group(&shards, group_read(&[("a1", ReadFrom::New)]));
+    let read = [("a1", ReadFrom::New), ("b1", ReadFrom::New)];
+    let mut answer = PendingAnswer::read_group(&shards, group_read(&read));
     script.answer("a", Ok(Reply::Count(0)));
+    script.answer("b", Ok(Reply::Count(0)));
     assert_eq!(poll(&mut answer), Poll::Ready(Ok(Reply::Nil)));
 }
 
@@ -280,8 +282,9 @@ fn a_group_read_that_one_shard_refuses_delivers_nothing() {
     assert!(script.is_idle());
 
     // A probe changes nothing, so its failure means that nothing happened.
-    let mut answer = PendingAnswer::read_group(&shards, group_read(&[("a1", ReadFrom::New)]));
+    let mut answer = PendingAnswer::read_group(&shards, group_read(&read));
     script.answer("a", Err(ProposeError::Stopped));
+    script.answer("b", Ok(Reply::Count(1)));
     assert_eq!(poll(&mut answer), Poll::Ready(Err(ProposeError::Expired)));
 }
 

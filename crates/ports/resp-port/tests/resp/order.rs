@@ -50,18 +50,10 @@ async fn a_read_sees_the_writes_before_it_and_none_after_it() {
     let pipeline =
         ["XADD s 1-1 a 1", "XADD s 2-1 a 1", "XLEN s", "PING", "XADD s 3-1 a 1", "XLEN s"];
     client.send(pipeline.map(|words| request(words).to_vec()).concat()).await;
-    // Both writes are pending together; the read has not started.
-    server.wait_for_held(2).await;
-    assert_eq!(server.shards.held_count(), 2);
-    server.shards.answer_held();
-    expect_replies(&mut client, &["'1-1'", "'2-1'"]).await;
-    // The read has started; the write behind it has not.
-    server.wait_for_held(1).await;
-    server.shards.answer_held();
-    expect_replies(&mut client, &[":2", "+PONG"]).await;
-    server.wait_for_held(1).await;
-    server.shards.release();
-    expect_replies(&mut client, &["'3-1'", ":3"]).await;
+    // Small reads follow the writes into the log, so nothing waits for a reply.
+    server.wait_for_held(5).await;
+    server.shards.release_newest_first();
+    expect_replies(&mut client, &["'1-1'", "'2-1'", ":2", "+PONG", "'3-1'", ":3"]).await;
 }
 
 #[tokio::test]
@@ -79,7 +71,7 @@ async fn replies_are_sent_while_later_requests_are_pending() {
 }
 
 #[tokio::test]
-async fn a_group_read_is_probed_then_proposed_and_nothing_overtakes_it() {
+async fn a_group_read_is_proposed_at_once_and_no_read_overtakes_it() {
     let server = TestServer::open();
     let mut client = server.client().await;
     assert_eq!(client.call("XGROUP CREATE s g $ MKSTREAM").await, "+OK");
@@ -92,21 +84,15 @@ async fn a_group_read_is_probed_then_proposed_and_nothing_overtakes_it() {
         "XREADGROUP GROUP g c STREAMS s >",
     ];
     client.send(pipeline.map(|words| request(words).to_vec()).concat()).await;
-    let expected = [
-        "'1-1'",                                    // add
-        "",                                         // look
-        "*1[*2['s', *1[*2['1-1', *2['a', '1']]]]]", // deliver
-        ":1",                                       // acknowledge
-        "*4[:0, nil, nil, nil-array]",              // pending
-        "nil-array",                                // look, and nothing to deliver
-    ];
-    for reply in expected {
-        server.wait_for_held(1).await;
-        assert_eq!(server.shards.held_count(), 1);
+    // The replies to the requests that reach the shard together.
+    let delivered = "*1[*2['s', *1[*2['1-1', *2['a', '1']]]]]";
+    let steps: [&[&str]; 3] =
+        [&["'1-1'", delivered, ":1"], &["*4[:0, nil, nil, nil-array]"], &["nil-array"]];
+    for replies in steps {
+        server.wait_for_held(replies.len()).await;
+        assert_eq!(server.shards.held_count(), replies.len());
         server.shards.answer_held();
-        if !reply.is_empty() {
-            assert_eq!(client.reply_text().await, reply);
-        }
+        expect_replies(&mut client, replies).await;
     }
     assert_eq!(server.shards.held_count(), 0);
 }

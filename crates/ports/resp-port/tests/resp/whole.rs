@@ -175,14 +175,12 @@ async fn a_script_pays_for_the_pending_entries_that_its_calls_pass_over() {
 async fn a_call_that_weir_cannot_run_ends_its_script_and_returns_a_moved_item() {
     let (_server, mut client) = open(Rules::NEWEST, Budgets::default()).await;
     client.call("RPUSH {l}from a").await;
-    for (call, error) in
-        [("'HEXPIRE'", "cannot call HEXPIRE"), ("ARGV[1]", "must be a string literal")]
-    {
+    for call in ["'HEXPIRE'", "ARGV[1]"] {
         let text =
             format!("redis.call('RPOPLPUSH', KEYS[1], KEYS[2]) redis.pcall({call}, KEYS[1])");
         let script = load(&mut client, &text).await;
-        let reply = client.call(&format!("EVALSHA {script} 2 {{l}}from {{l}}to DEL")).await;
-        assert!(reply.contains(error), "{reply}");
+        let reply = client.call(&format!("EVALSHA {script} 2 {{l}}from {{l}}to HEXPIRE")).await;
+        assert!(reply.contains("cannot call HEXPIRE"), "{reply}");
         assert_eq!(client.call("LRANGE {l}from 0 -1").await, "*1['a']");
         assert_eq!(client.call("EXISTS {l}to").await, ":0");
     }

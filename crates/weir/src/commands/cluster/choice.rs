@@ -45,15 +45,20 @@ pub(crate) fn has_cluster(status: &NodeStatus) -> bool {
     status.cluster_id.contains(|digit| digit != '0')
 }
 
+/// The addresses at which a node answers, each with its status.
+pub(super) async fn answers(client: &Client, addresses: &[String]) -> Vec<(String, NodeStatus)> {
+    join_all(addresses.iter().map(|it| answer_at(client, it))).await.into_iter().flatten().collect()
+}
+
+async fn answer_at(client: &Client, address: &str) -> Option<(String, NodeStatus)> {
+    let answer = timeout(OTHERS_TIMEOUT, client.brief_status_at(address)).await;
+    let Ok(Ok(Some(status))) = answer else { return None };
+    Some((address.to_owned(), status))
+}
+
 /// Asks every address for its cluster.
 pub(super) async fn find(client: &Client, addresses: &[String]) -> Vec<FoundCluster> {
-    let answer_at = async |address: &String| {
-        let answer = timeout(OTHERS_TIMEOUT, client.brief_status_at(address)).await;
-        let Ok(Ok(Some(status))) = answer else { return None };
-        Some((address.clone(), status))
-    };
-    let answers =
-        Vec::from_iter(join_all(addresses.iter().map(&answer_at)).await.into_iter().flatten());
+    let answers = answers(client, addresses).await;
     let mut clusters = group(&answers);
     // The client has learnt the successor's fences by now, and sends them with each call. A cluster that still
     // answers has lifted its fence, of which the successor never learns.
@@ -61,7 +66,8 @@ pub(super) async fn find(client: &Client, addresses: &[String]) -> Vec<FoundClus
         let admits_fence = answers
             .iter()
             .any(|(_, it)| it.cluster_id == cluster.id && it.successor_cluster_id.is_some());
-        cluster.is_fenced = admits_fence || answer_at(&cluster.addresses[0]).await.is_none();
+        cluster.is_fenced =
+            admits_fence || answer_at(client, &cluster.addresses[0]).await.is_none();
     }
     clusters
 }

@@ -150,9 +150,13 @@ fn a_shard_without_a_checkpoint_is_rebuilt_from_the_journal() {
         cluster.crash(node);
         store.make_unreadable();
         cluster.start(node).await.unwrap();
-        let running = cluster.node(node).status().shards;
+        // Data shards start once the meta group has told the cluster's format. A copy from a peer would be a checkpoint.
         for before in unsaved {
-            assert!(running.iter().any(|it| it.shard == before.shard), "{running:#?}");
+            let runs = |cluster: &Cluster| {
+                cluster.node(node).status().shards.iter().any(|it| it.shard == before.shard)
+            };
+            cluster.until("running", Duration::from_secs(30), runs).await;
+            assert_eq!(cluster.replica(node, before.shard).checkpoint_index, 0);
         }
         rid_of_damaged(cluster, &store).await;
         cluster.settle(&writes.into_inner()).await;

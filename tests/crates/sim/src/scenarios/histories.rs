@@ -37,7 +37,8 @@ async fn part_and_meet(cluster: &mut Cluster, roles: [NodeId; 3], later_count: u
     copy.kill();
     cluster.kill(lagging);
     append_some(cluster, returning, 5).await;
-    sleep(Duration::from_secs(1)).await;
+    // The gateway confirms its last reply by a later log entry, whose commit must be in the journal, too.
+    sleep(Duration::from_secs(3)).await;
     let applied = cluster.replica(returning, SHARD).applied_index;
     cluster.kill(returning);
     cluster.kill(copied);

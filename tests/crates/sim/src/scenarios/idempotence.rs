@@ -92,9 +92,11 @@ fn an_append_that_is_refused_while_the_cluster_forms_is_not_overtaken_by_its_pip
         let pipeline = Pipeline::default();
         let append = |id: &'static str| {
             // It needs a format, which the node has yet to learn.
-            let producer =
-                Some(Producer { answered: Some(0), ..Producer::new("p".into(), id.into()) });
-            let add = Add { key: STREAM, fields: Texts::of(["f", id]), producer, ..Add::default() };
+            let fields = [Texts::of(["f", id])];
+            let producer = Producer::new("p".into(), id.into());
+            let producer = Some(producer.comparing(&fields, false, base::Format::NEWEST));
+            let [fields] = fields;
+            let add = Add { key: STREAM, fields, producer, ..Add::default() };
             node.write_next(&pipeline, node.shard_of(&STREAM), Command::Add(add))
         };
         assert_eq!(append("1").await, Err(ProposeError::Expired));

@@ -22,14 +22,13 @@ const PREPARE: [&str; 4] = [
 const JOB_TIME: Duration = Duration::from_millis(2130);
 
 /// Each way in which a wait can end, and a word of its reply.
-const ENDS: [(&[&str], &str); 10] = [
+const ENDS: [(&[&str], &str); 9] = [
     (&[DELIVER, "XACK s g 1-1"], "done"),
     (&["XREADGROUP GROUP g c NOACK STREAMS s >"], "done"),
     (&["XGROUP CANCEL s g 1-1"], "cancelled"),
     (&["XDEL s 1-1"], "unknown"),
     (&["XTRIM s MAXLEN 0"], "unknown"),
     (&["XGROUP SETID s g $"], "unknown"),
-    (&[DELIVER, "XGROUP DELCONSUMER s g c"], "unknown"),
     (&["XGROUP SETPOLICY s g ACKWAIT 1000"], "waiting"),
     (&["XGROUP DESTROY s g"], "NOGROUP"),
     (&["DEL s"], "NOGROUP"),

@@ -155,7 +155,7 @@ fn longer_election_timeouts_give_a_stalled_leader_more_time() {
         let load = cluster.load_shard(shard, 40);
         cluster.until_full(&[stalled]).await;
         let began = Instant::now();
-        let moved = |cluster: &Cluster| cluster.leader(shard) != stalled;
+        let moved = |cluster: &Cluster| cluster.known_leader(shard).is_some_and(|it| it != stalled);
         cluster.until("led by another node", Duration::from_secs(55), moved).await;
         // By default a commit may stall for 5 s, and the store for 15 s.
         assert!(began.elapsed() > Duration::from_secs(40), "{:?}", began.elapsed());

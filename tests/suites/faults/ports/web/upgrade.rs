@@ -1,11 +1,11 @@
 //! The console during an upgrade: it asks older nodes nothing that they don't know.
 
 use anyhow::ensure;
-use tests::cluster::{Cluster, edit};
+use tests::cluster::Cluster;
 use tests::timeouts::HANG_LIMIT;
 use tests::{test_size, wait};
 
-use super::{ENABLED, curl};
+use super::curl;
 use crate::versions::released::{PREVIOUS, Stored};
 
 const GROUP_PAGE: &str = "group?key=jobs-in-upgrade&group=g";
@@ -26,7 +26,6 @@ fn wait_for_page(cluster: &Cluster, page: &str, text: &str) {
 fn the_console_opens_during_an_upgrade() {
     let stored = Stored::unpack(PREVIOUS);
     let mut cluster = stored.cluster();
-    edit(&cluster.nodes[0].file, |text| format!("{text}{ENABLED}")).unwrap();
     let released = test_size::is_long().then(|| PREVIOUS.program());
     if let Some(program) = &released {
         cluster.nodes[1..].iter_mut().for_each(|node| node.set_program(program.clone()));

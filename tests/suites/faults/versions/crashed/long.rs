@@ -71,6 +71,10 @@ fn use_streams(client: &mut Client, seed: u64) {
             let id = pending.as_items().unwrap()[1].as_text().unwrap_or("1-1");
             client.text(&random_request(&random, key, id));
         }
+        // Only the leader knows the time of a read that has found nothing. A claim puts a later time into the log.
+        for (key, consumer) in [&key, &dead].into_iter().flat_map(|key| [(key, 0), (key, 1)]) {
+            client.text(&format!("XAUTOCLAIM {key} g c{consumer} 86400000 0"));
+        }
         client.text(&format!("XCFGSET {key} KEEP-LEN 0"));
         client.text(&format!("XGROUP SETPOLICY {key} g"));
     }

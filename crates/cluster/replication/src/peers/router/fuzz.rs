@@ -93,7 +93,7 @@ fn corpus() -> Vec<Vec<u8>> {
         to,
         incarnation: Default::default(),
         cluster_checksum: 5,
-        format: 0,
+        format: Format::NEWEST.number(),
     };
     let hello = frames::Hello { lane: Lane::Bulk, connection: 8, address: None, greeting };
     corpus.push(frames::encode_hello(&hello).encode_to_vec());

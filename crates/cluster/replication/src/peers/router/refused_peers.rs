@@ -22,7 +22,8 @@ fn router_with(clock: Arc<ManualClock>) -> (Arc<Router>, Arc<RecordingLink>) {
 fn greeting() -> Greeting {
     let from = NodeId(2);
     let to = NodeId(1);
-    Greeting { cluster: CLUSTER, from, to, cluster_checksum: 5, ..Greeting::default() }
+    let format = Format::NEWEST.number();
+    Greeting { cluster: CLUSTER, from, to, cluster_checksum: 5, format, ..Greeting::default() }
 }
 
 fn frame(messages: Vec<Message>) -> Frame {

@@ -33,22 +33,23 @@ impl ByJob {
             .map(|(_, wait)| wait)
     }
 
-    /// The waits whose jobs these events may have taken from their groups without naming them. `max_trimmed_id` gives the
-    /// greatest id that trims have removed from a stream.
+    /// The waits whose jobs these events may have taken from their groups without naming them. `trimmed_up_to` gives the
+    /// greatest id up to which a stream has no entry.
     pub(super) fn to_check(
         &self,
         events: &[Event],
-        max_trimmed_id: impl Fn(&Bytes) -> Option<EntryId>,
+        trimmed_up_to: impl Fn(&Bytes) -> Option<EntryId>,
     ) -> BTreeSet<u64> {
         let last_ids = events.iter().filter_map(|event| {
             let last = match event {
-                Event::Trimmed { key } => max_trimmed_id(key)?,
+                Event::Trimmed { key } => trimmed_up_to(key)?,
                 // These end no job, or come with the ids of those that they end.
                 Event::Added { .. }
                 | Event::Deleted { .. }
                 | Event::JobsEnded(_)
                 | Event::Released { .. }
                 | Event::ConsumerCreated { .. }
+                | Event::ConsumerDeleted { .. }
                 | Event::ExpirySet { .. } => return None,
                 _ => EntryId::MAX,
             };

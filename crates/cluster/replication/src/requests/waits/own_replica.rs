@@ -119,7 +119,7 @@ impl OwnWaits {
                 self.wake(self.by_job.of_ended(ended).collect());
             }
         }
-        let trimmed = |key: &Bytes| self.group.replica.with(|it| it.state().max_trimmed_id(key));
+        let trimmed = |key: &Bytes| self.group.replica.with(|it| it.state().trimmed_up_to(key));
         self.wake_ready(self.by_job.to_check(events, trimmed));
     }
 

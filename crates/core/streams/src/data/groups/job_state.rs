@@ -51,10 +51,18 @@ impl Stream {
         Ok(self.outcome(blocks, group, now_ms, id)?.unwrap_or(JobState::Unknown))
     }
 
+    /// The greatest id up to which the stream has no entry, and will get none.
+    pub(crate) fn trimmed_up_to(&self) -> EntryId {
+        match self.meta.length {
+            0 => self.meta.last_id,
+            _ => self.first_id().previous().unwrap_or(EntryId::MIN),
+        }
+    }
+
     /// Whether [`Stream::job_state`] would certainly find the job ended or unknown. It reads no block, so it misses a job
     /// whose entry was deleted by id.
     pub(crate) fn has_left(&self, group: &Group, rules: Rules, now_ms: u64, id: EntryId) -> bool {
-        let is_trimmed = Some(id) <= self.meta.max_trimmed_id;
+        let is_trimmed = id <= self.trimmed_up_to();
         if let Some(pending) = group.pending.get(&id) {
             let state = || group.state_of_pending(rules, now_ms, id, pending);
             return is_trimmed && !matches!(state(), JobState::Running { .. });

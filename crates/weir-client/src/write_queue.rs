@@ -1,4 +1,4 @@
-//! The writes that wait for a batch, by name. Only one *run* of a name is under way: its next writes that are repeated alike.
+//! `WriteQueue`: the writes that wait for a batch, by name. Only one *run* of a name is under way: its next writes that are repeated alike.
 //! It does no I/O.
 
 use std::collections::{HashMap, VecDeque};
@@ -8,10 +8,10 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use weir_proto::v1;
+use weir_proto::v1::write::Write;
+use weir_proto::v1::write_result::Result as WriteResult;
 
-use super::{Write, WriteResult};
 use crate::by_leader::ByLeader;
-use crate::call_many::BATCHES_MAX;
 use crate::connect::Leader;
 use crate::gate::expired;
 use crate::{Error, limits};
@@ -26,14 +26,14 @@ pub(crate) enum Repeating {
 
 /// What a write changes: a scheduled entry by its name, or a job by its group and its id.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct Name {
-    pub(super) stream: Bytes,
+pub(crate) struct Name {
+    pub(crate) stream: Bytes,
     name: Bytes,
     job: Option<v1::EntryId>,
 }
 
 impl Name {
-    pub(super) fn of(write: &Write) -> Self {
+    pub(crate) fn of(write: &Write) -> Self {
         let (stream, name, job) = match write {
             Write::Schedule(it) => (&it.stream_bytes, &it.name_bytes, None),
             Write::Unschedule(it) => (&it.stream_bytes, &it.name_bytes, None),
@@ -43,21 +43,21 @@ impl Name {
     }
 }
 
-pub(super) struct Waiting {
-    pub(super) write: Write,
-    pub(super) repeating: Repeating,
+pub(crate) struct Waiting {
+    pub(crate) write: Write,
+    pub(crate) repeating: Repeating,
     /// From when its timeout counts: its call, or the last answer to another write while it waited.
-    pub(super) since: Instant,
-    pub(super) answer: oneshot::Sender<Result<WriteResult, Error>>,
+    pub(crate) since: Instant,
+    pub(crate) answer: oneshot::Sender<Result<WriteResult, Error>>,
 }
 
-pub(super) struct Run {
-    pub(super) name: Name,
-    pub(super) writes: Vec<Waiting>,
+pub(crate) struct Run {
+    pub(crate) name: Name,
+    pub(crate) writes: Vec<Waiting>,
 }
 
 #[derive(Default)]
-pub(super) struct Queue {
+pub(crate) struct WriteQueue {
     /// Each of these names is ready, or has a run under way.
     by_name: HashMap<Name, VecDeque<Waiting>>,
     /// One for each kind of [`Repeating`].
@@ -72,35 +72,35 @@ struct Lane {
     senders_count: usize,
 }
 
-impl Queue {
+impl WriteQueue {
     /// Returns whether the name is new, and must be made ready.
-    pub(super) fn push(&mut self, name: &Name, waiting: Waiting) -> bool {
+    pub(crate) fn push(&mut self, name: &Name, waiting: Waiting) -> bool {
         let is_new = !self.by_name.contains_key(name);
         self.by_name.entry(name.clone()).or_default().push_back(waiting);
         is_new
     }
 
     /// Lets the next run of a name join a batch, or forgets the name. Returns the kind of a sender that must be started.
-    pub(super) fn make_ready(&mut self, name: Name, leader: Leader) -> Option<Repeating> {
+    pub(crate) fn make_ready(&mut self, name: Name, leader: Leader) -> Option<Repeating> {
         let Some(repeating) = self.by_name.get(&name)?.front().map(|it| it.repeating) else {
             self.by_name.remove(&name);
             return None;
         };
         let lane = &mut self.lanes[repeating as usize];
         lane.ready.push(leader, name);
-        (lane.senders_count < BATCHES_MAX).then(|| {
+        (lane.senders_count < limits::BATCHES_MAX).then(|| {
             lane.senders_count += 1;
             repeating
         })
     }
 
-    pub(super) fn note_answer(&mut self) {
+    pub(crate) fn note_answer(&mut self) {
         self.answered_at = Some(Instant::now());
     }
 
     /// The next batch for a sender; `None` ends the sender. It leaves out the writes that their callers have dropped, and fails
     /// those whose `timeout` has passed.
-    pub(super) fn take_batch(
+    pub(crate) fn take_batch(
         &mut self,
         repeating: Repeating,
         timeout: Duration,
