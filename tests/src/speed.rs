@@ -10,6 +10,7 @@ pub mod comparison;
 pub mod conditions;
 pub mod cycle;
 mod events;
+pub mod features;
 pub mod groups;
 pub mod history;
 pub mod job_options;

@@ -145,7 +145,7 @@ pub(super) fn node_program(file: &str) -> Command {
     command
 }
 
-fn python_program(file: &str) -> Command {
+pub(super) fn python_program(file: &str) -> Command {
     let mut command = Command::new(clients_dir().join("race/bin/python"));
     command.arg(source(file));
     command

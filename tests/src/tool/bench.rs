@@ -11,9 +11,9 @@ use tests::compared::redis::Redis;
 use tests::speed::history::{self, History, Kind};
 use tests::speed::side::Wait;
 use tests::speed::{
-    Plan, Side, Table, backlog, brokers, chart, commands, comparison, conditions, cycle, groups,
-    job_options, libraries, long_stream, production, queue, range, scale, shared, tell, volume,
-    wake,
+    Plan, Side, Table, backlog, brokers, chart, commands, comparison, conditions, cycle, features,
+    groups, job_options, libraries, long_stream, production, queue, range, scale, shared, tell,
+    volume, wake,
 };
 
 /// Compare Weir with Redis: appends, queue cycles, wake-ups, ranges, many groups, and every stream command
@@ -23,7 +23,7 @@ use tests::speed::{
 /// Redis with `WAITAOF` takes part in the comparison of appends. Progress goes to stderr, tables to stdout.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// What to measure, separated by commas [default: all but backlog, jobs, history, volume, scale, shared, libraries and brokers]
+    /// What to measure, separated by commas [default: all but backlog, jobs, history, volume, scale, shared, libraries, features and brokers]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<What>,
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
@@ -108,6 +108,8 @@ enum What {
     Shared,
     /// The libraries for Python and Node.js beside Redis clients and BullMQ, with 100 jobs for each of --turns. Also on eight shards.
     Libraries,
+    /// Schedules, cancellations, waits, lone calls and replays of the libraries, each beside a peer.
+    Features,
     /// The library for Node.js beside those of --rabbitmq and --nats.
     Brokers,
     /// Time until a blocked reader has a new entry.
@@ -149,6 +151,7 @@ impl Arguments {
                     | What::Scale
                     | What::Shared
                     | What::Libraries
+                    | What::Features
                     | What::Brokers
             ),
             only => only.contains(&what),
@@ -213,6 +216,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Queue => queue::run(&plan, &cluster)?,
             What::Shared => shared::run(&plan, &cluster, redis.as_ref())?,
             What::Libraries => libraries::run(&plan, &cluster, redis.as_ref())?,
+            What::Features => features::run(&plan, &cluster, redis.as_ref())?,
             What::Brokers => brokers::run(&plan, &cluster, &arguments.brokers())?,
             What::Tls => production::tls(&plan)?,
             What::Backup => production::backup(&plan)?,
