@@ -15,7 +15,8 @@ export class Entry {
 
   constructor(message: Entry__Output | null) {
     this.id = idOf(message?.id);
-    this.fields = message?.fields ?? [];
+    // Copies, since the message's bytes are parts of a whole response, which they would keep alive.
+    this.fields = message?.fields.map(({ name, value }) => ({ name: Buffer.from(name), value: Buffer.from(value) })) ?? [];
   }
 
   /** The value of the first field with this name, as text. */
@@ -24,8 +25,7 @@ export class Entry {
   }
 
   raw(name: string): Buffer | undefined {
-    const wanted = Buffer.from(name);
-    return this.fields.find((field) => field.name.equals(wanted))?.value;
+    return this.fields.find((field) => isText(field.name, name))?.value;
   }
 
   /** The value of a field that was stored as JSON. Throws if it is missing. */
@@ -44,6 +44,16 @@ export class Entry {
     const names = this.fields.map((field) => field.name.toString());
     return { id: this.id, fields: Object.fromEntries(names.map((name) => [name, this.get(name)])) };
   }
+}
+
+/** Most names are short and ASCII, and are then compared without being encoded. */
+function isText(bytes: Buffer, text: string): boolean {
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return bytes.equals(Buffer.from(text));
+    if (code !== bytes[at]) return false;
+  }
+  return bytes.length === text.length;
 }
 
 export function idOf(message?: EntryId__Output | null): string {

@@ -62,7 +62,7 @@ export async function* read(nodes: Nodes, stream: string, all: RangeOptions): As
   const start = (node: Node) => node.streams.range({ ...request, reportPositionLost }, nodes.metadataFor(node));
   for await (const response of responses(nodes, { kind: "range", start, isDone, signal: options.signal })) {
     if (response.positionLost) throw new PositionLost(stream, idOf(request.after), idOf(response.positionLost.lastId));
-    yield* entriesOf(stream, response, options);
+    for (const entry of entriesOf(stream, response, options)) yield entry;
     if (response.end && !reverse) request.end = response.end;
     const last = response.examined?.lastId ?? response.entries.at(-1)?.id;
     if (last && reverse) request.end = idBefore(last);
@@ -85,7 +85,7 @@ export async function* follow(nodes: Nodes, stream: string, all: FollowOptions):
       if ((throwIfLost ?? resumes(options)) || until) throw lost;
       process.emitWarning(lost.message, "PositionLost");
     }
-    yield* entriesOf(stream, response, options);
+    for (const entry of entriesOf(stream, response, options)) yield entry;
     if (onProgress && idOf(response.after) !== idOf(request.after)) await onProgress(idOf(response.after));
     request.after = response.after;
     hasEnded = response.ended;

@@ -8,7 +8,7 @@ const { tmpdir } = require("node:os");
 const { test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const grpc = require("@grpc/grpc-js");
-const { Client, Reject, v1 } = require("weir-client");
+const { Client, Entry, Reject, v1 } = require("weir-client");
 const { temporaryServer, workUntilEmpty } = require("weir-client/testing");
 
 /** @type {(client: Client, stream: string, after?: string) => Promise<import("weir-client").Entry>} */
@@ -51,6 +51,16 @@ async function all(items) {
   for await (const item of items) list.push(item);
   return list;
 }
+
+test("an id keeps every digit, and a field is found by its whole name", () => {
+  const { responseSerialize, responseDeserialize } = v1.Streams.service.Range;
+  const fields = ["Kö", "Köln", "ab", "a"].map((name) => ({ name: Buffer.from(name), value: Buffer.from(name) }));
+  for (const ms of [0n, 2n ** 31n, 2n ** 32n, 2n ** 53n - 1n, 2n ** 53n + 1n, 2n ** 64n - 1n].map(String)) {
+    const entry = new Entry(responseDeserialize(responseSerialize({ entries: [{ id: { ms, seq: ms }, fields }] })).entries[0]);
+    assert.equal(entry.id, `${ms}-${ms}`);
+    assert.deepEqual(["Köln", "a", "K", "abc"].map((name) => entry.get(name)), ["Köln", "a", undefined, undefined]);
+  }
+});
 
 test("an append goes to several streams or to none", async (t) => {
   const { client } = await temporaryServer(t);

@@ -31,8 +31,9 @@ class Entry:
 
     def raw(self, name: str) -> bytes:
         """The value of the first field with this name. Raises `KeyError` if there is none."""
+        wanted = name.encode()
         for own, value in self.fields:
-            if own == name.encode():
+            if own == wanted:
                 return value
         raise KeyError(name)
 
