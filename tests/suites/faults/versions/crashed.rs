@@ -6,6 +6,7 @@ mod long;
 use std::path::Path;
 
 use tests::cluster::Cluster;
+use tests::test_size;
 use tests::timeouts::HANG_LIMIT;
 
 use crate::versions::released::{RELEASES, Stored};
@@ -27,8 +28,8 @@ fn has_tail(cluster: &Cluster, index: usize) -> bool {
 
 /// Starts the lagging node with one other, which must then lead. The former leader commits its last append, and the
 /// former follower replaces it.
-fn assert_opens_whole(archive: &Path) {
-    for keeps_tail in [true, false] {
+fn assert_opens_whole(archive: &Path, keeps_tails: &[bool]) {
+    for &keeps_tail in keeps_tails {
         let stored = Stored::of_archive(archive);
         let mut cluster = stored.cluster();
         let first = (0..LAGGING).find(|index| has_tail(&cluster, *index) == keeps_tail).unwrap();
@@ -48,7 +49,11 @@ fn assert_opens_whole(archive: &Path) {
 #[test]
 #[ignore = "needs Python and libfaketime"]
 fn a_crashed_cluster_of_each_release_opens_whole() {
-    RELEASES.iter().for_each(|release| assert_opens_whole(&release.files().join(ARCHIVE)));
+    for (at, release) in RELEASES.iter().enumerate() {
+        let keeps_tails: &[bool] =
+            if test_size::is_long() { &[true, false] } else { &[at % 2 == 0] };
+        assert_opens_whole(&release.files().join(ARCHIVE), keeps_tails);
+    }
 }
 
 #[test]

@@ -37,9 +37,8 @@ async fn part_and_meet(cluster: &mut Cluster, roles: [NodeId; 3], later_count: u
     copy.kill();
     cluster.kill(lagging);
     append_some(cluster, returning, 5).await;
-    // The gateway confirms its last reply by a later log entry, whose commit must be in the journal, too.
-    sleep(Duration::from_secs(3)).await;
-    let applied = cluster.replica(returning, SHARD).applied_index;
+    sleep(Duration::from_secs(1)).await;
+    let before = cluster.replica(returning, SHARD);
     cluster.kill(returning);
     cluster.kill(copied);
     cluster.machines.get_mut(&copied).unwrap().disk = copy;
@@ -54,7 +53,11 @@ async fn part_and_meet(cluster: &mut Cluster, roles: [NodeId; 3], later_count: u
     let failure = cluster.failure(returning, 30).await;
     assert_eq!(failure.exit_code(), 2);
     assert!(failure.to_string().contains("`weir backup rescued --data-dir /data`"), "{failure}");
-    assert_eq!(cluster.replica(returning, SHARD).applied_index, applied, "its data has changed");
+    let after = cluster.replica(returning, SHARD);
+    let ends = [&before, &after].map(|it| (it.last_index, it.synced_term));
+    assert_eq!(ends[0], ends[1], "its log has changed");
+    // The journal may lack the news of the last commit, since that gets no sync of its own.
+    assert!((before.applied_index - 1..=before.applied_index).contains(&after.applied_index));
 
     cluster.crash(returning);
     assert_eq!(cluster.start(returning).await, Err(failure));

@@ -134,5 +134,5 @@ fn a_cluster_that_has_just_crashed_under_the_previous_release_opens_whole() {
     let is_kept = std::env::var_os("WEIR_TEST_UPDATE").is_some();
     let archive = if is_kept { release.files() } else { scratch.path().into() }.join(ARCHIVE);
     store(release, &archive);
-    assert_opens_whole(&archive);
+    assert_opens_whole(&archive, &[true, false]);
 }
