@@ -112,7 +112,7 @@ export class Client {
    * stream are stored in the order of the calls. The metadata of an `UnknownOutcome` has the `producer` and the `requestId` for another try.
    */
   async append(stream: string, fields: Fields | object, options: AppendOptions = {}): Promise<string> {
-    // The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
+    // A single entry with a condition is the same request by either method.
     if ("lastId" in options) return (await this.appendAll(stream, [fields], options))[0] as string;
     const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...ownId(options) };
     return (await this.#tracing.sending(stream, [request], () => this.#appender.append(stream, request)))[0] as string;

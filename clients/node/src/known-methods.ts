@@ -1,5 +1,5 @@
 // Tells a proxy without a route from a node that lacks a method. A proxy that restarts may answer 404, which gRPC turns into
-// `UNIMPLEMENTED`, and old nodes send that code without details, too.
+// `UNIMPLEMENTED`. A node sends that code with details.
 
 import { InterceptingCall, type Interceptor, type Listener, status } from "@grpc/grpc-js";
 
@@ -22,7 +22,7 @@ export function retryKnownMethods(): Interceptor {
       onReceiveStatus(end, next) {
         const isBare = end.code === status.UNIMPLEMENTED && end.metadata.get("grpc-status-details-bin").length === 0;
         if (!isBare || !known.has(path)) return next(end);
-        const details = `a proxy has no route for this call, or the node is too old for it: ${end.details}`;
+        const details = `a proxy has no route for this call: ${end.details}`;
         next({ ...end, code: status.UNAVAILABLE, details });
       },
     };

@@ -62,6 +62,39 @@ test("an id keeps every digit, and a field is found by its whole name", () => {
   }
 });
 
+/**
+ * A node with only `CallMany`, so that a call of a write's own ends as unimplemented. It refuses the write at this place of each batch, or
+ * else breaks off the call. Returns the outcomes of some calls, each error as its code.
+ * @type {(t: import("node:test").TestContext, refused: number | undefined, calls: (client: Client) => Promise<unknown>[]) => Promise<unknown[]>}
+ */
+async function outcomesOfBatch(t, refused, calls) {
+  const refusal = { failure: { code: grpc.status.RESOURCE_EXHAUSTED, reason: "OVERLOADED", metadata: { outcome: "NONE" } } };
+  /** @type {grpc.handleBidiStreamingCall<object, object>} */
+  const answer = (call) => {
+    call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": "18" }));
+    call.on("end", () => call.end());
+    call.on("data", ({ number, writes }) => {
+      if (refused === undefined && writes.length > 0) call.emit("error", { code: grpc.status.UNAVAILABLE });
+      else call.write({ number, writes: writes.map((_, at) => (at === refused ? refusal : { unschedule: { existed: true } })) });
+    });
+  };
+  const batch = v1.Calls.service.CallMany;
+  const server = new grpc.Server();
+  server.addService({ batch, check: { ...batch, path: "/grpc.health.v1.Health/Check" } }, { batch: answer, check: answer });
+  return Promise.all(calls(await clientOf(t, server)).map((call) => call.catch((error) => grpc.status[error.code])));
+}
+
+test("after a lost batch only a write that is safe to repeat goes alone", async (t) => {
+  assert.deepEqual(await outcomesOfBatch(t, undefined, (client) => [client.schedule("s", { n: 1 }, { delayMs: 3_600_000 })]), ["UNIMPLEMENTED"]);
+  assert.deepEqual(await outcomesOfBatch(t, undefined, (client) => [client.unschedule("s", "a")]), ["UNAVAILABLE"]);
+});
+
+test("a refused write goes alone unless a later one of its name has a result", async (t) => {
+  const twice = (client) => [client.unschedule("s", "a"), client.unschedule("s", "a")];
+  assert.deepEqual(await outcomesOfBatch(t, 0, twice), ["RESOURCE_EXHAUSTED", true]);
+  assert.deepEqual(await outcomesOfBatch(t, 1, twice), [true, "UNIMPLEMENTED"]);
+});
+
 test("an append goes to several streams or to none", async (t) => {
   const { client } = await temporaryServer(t);
   const appends = [{ stream: "{a}feed", entries: [{ n: 1 }, { n: 2 }] }, { stream: "a", entries: [{ n: 1 }], lastId: "0" }];

@@ -80,7 +80,7 @@ impl Client {
     /// [`Client::back_up_one_of`] without the history that the caller has from an earlier backup.
     ///
     /// # Errors
-    /// The call fails: with [`Error::Unexpected`] if the node is too old for it.
+    /// If the call fails.
     pub async fn back_up_increment(
         &self,
         request: BackupIncrementRequest,
@@ -103,7 +103,7 @@ impl Client {
     /// Sets what the cluster knows of its last restore, unless `record` is `None`, and returns it.
     ///
     /// # Errors
-    /// The call fails: with [`Error::Refused`] if the cluster's format is too old for it.
+    /// If the call fails.
     pub async fn record_restore(
         &self,
         record: Option<RestoreRecord>,

@@ -1,5 +1,6 @@
 //! The client against nodes that are unreachable, stop, fall silent or die during a call.
 
+mod batches;
 mod fake;
 mod late;
 mod schedules;

@@ -180,9 +180,9 @@ class Nodes:
     def note_failure(self, node: Node, failure: grpc.RpcError | Error, request_type: type) -> Error:
         """Leaves a node that doesn't serve. Calls that fail there together move on by one node only."""
         error = failure if isinstance(failure, Error) else error_of(failure)
-        # A proxy that restarts may answer 404, which gRPC turns into this code. An old node that lacks a method sends it, too.
+        # A proxy that restarts may answer 404, which gRPC turns into this code. A node sends it with a reason.
         if error.code == grpc.StatusCode.UNIMPLEMENTED and not error.reason and request_type in self._served:
-            error = Error(f"a proxy has no route for this call, or the node is too old for it: {error}", metadata={"outcome": "NONE"})
+            error = Error(f"a proxy has no route for this call: {error}", metadata={"outcome": "NONE"})
         if error.is_temporary and not error.reason and node.may_use_proxy:
             error = Error(f"{error}{proxy_hint()}", error.code, metadata=error.metadata)
         if not error.is_temporary or error.reason == "OVERLOADED":

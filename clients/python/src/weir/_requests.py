@@ -21,7 +21,7 @@ class AppendOptions(TypedDict, total=False):
 def append_request(
     stream: str, fields: Fields, request_id: str | None = None, producer: str = "app", last_id: str = ANY_ID, first_wins: bool = False
 ) -> Request:
-    # The oldest servers ignore the condition of an `AppendRequest`, but refuse `AppendAll`.
+    # A single entry with a condition is the same request by either method.
     if last_id != ANY_ID:
         return append_all_request(stream, [fields], request_id, producer, last_id, first_wins)
     return streams_pb2.AppendRequest(stream=stream.encode(), fields=field_messages(fields), **own_id(request_id, producer, first_wins))

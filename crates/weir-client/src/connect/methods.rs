@@ -1,5 +1,5 @@
 //! Tells a proxy without a route from a node that lacks a method. A proxy that restarts may answer 404, which gRPC turns into
-//! `UNIMPLEMENTED`, and old nodes send that code without details, too.
+//! `UNIMPLEMENTED`. A node sends that code with details.
 
 use std::collections::HashSet;
 
@@ -22,7 +22,7 @@ impl KnownMethods {
         if is_denied && self.0.contains(path) {
             let details =
                 ErrorDetails::with_error_info("", "weir", [("outcome".into(), "NONE".into())]);
-            let message = "a proxy has no route for this call, or the node is too old for it";
+            let message = "a proxy has no route for this call";
             return Status::with_error_details(Code::Unavailable, message, details).into_http();
         }
         if status.is_none() && response.status() == StatusCode::OK && !self.0.contains(path) {
