@@ -4,7 +4,7 @@ Each attempt is a unary call. For a call that stays open, grpcio needs two threa
 which make `fork` unsafe.
 """
 
-from typing import Any, cast
+from typing import cast
 
 from ._append_queue import Batch, Outcome
 from ._entry import id_of
@@ -14,7 +14,6 @@ from ._nodes import Nodes, Steps
 from .v1.streams_pb2 import (
     AppendAllRequest,
     AppendManyRequest,
-    AppendManyResponse,
     AppendRequest,
     AppendResult,
 )
@@ -29,7 +28,7 @@ def attempt(nodes: Nodes, batch: Batch) -> Steps[list[Outcome]]:
     if isinstance(requests[0], AppendAllRequest):
         response = yield from nodes.once(node, node.streams.AppendAll, requests[0], batch.limit)
         return [response if isinstance(response, Failure) else [id_of(it) for it in response.ids]]
-    response = yield from nodes.once(node, _append_many(node), AppendManyRequest(appends=cast("list[AppendRequest]", requests)), batch.limit)
+    response = yield from nodes.once(node, node.append_many, AppendManyRequest(appends=cast("list[AppendRequest]", requests)), batch.limit)
     if isinstance(response, Failure):
         # A node that stops may send results before its refusal, which says nothing about them.
         may_hide_results = response.error.reason == "STOPPING"
@@ -42,8 +41,3 @@ def _outcome_of(nodes: Nodes, node: Node, result: AppendResult) -> Outcome:
     if result.HasField("appended"):
         return [id_of(result.appended.id)]
     return Failure.of(nodes.note_failure(node, error_in(result.failure), AppendManyRequest))
-
-
-def _append_many(node: Node) -> Any:  # noqa: ANN401
-    """With one request, it has one response."""
-    return node.channel.unary_unary("/weir.v1.Streams/AppendMany", AppendManyRequest.SerializeToString, AppendManyResponse.FromString)

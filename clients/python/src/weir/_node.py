@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from types import ModuleType
 from typing import Any
 
@@ -20,6 +21,8 @@ from .v1 import (
     reads_pb2_grpc,
     streams_pb2_grpc,
 )
+from .v1.calls_pb2 import CallManyRequest, CallManyResponse
+from .v1.streams_pb2 import AppendManyRequest, AppendManyResponse
 
 # Above the largest entry that a node can be configured for.
 MESSAGE_BYTES_MAX = 72 << 20
@@ -83,6 +86,16 @@ class Node(Connection):
     def health_check(self) -> Any:  # noqa: ANN401
         """Its request is empty bytes."""
         return self.channel.unary_unary("/grpc.health.v1.Health/Check", bytes, bytes)
+
+    @cached_property
+    def append_many(self) -> Any:  # noqa: ANN401
+        """As a unary method: with one request, it has one response."""
+        return self.channel.unary_unary("/weir.v1.Streams/AppendMany", AppendManyRequest.SerializeToString, AppendManyResponse.FromString)
+
+    @cached_property
+    def call_many(self) -> Any:  # noqa: ANN401
+        """As a unary method, too."""
+        return self.channel.unary_unary("/weir.v1.Calls/CallMany", CallManyRequest.SerializeToString, CallManyResponse.FromString)
 
     @contextmanager
     def streaming(self) -> Iterator[Connection]:

@@ -19,7 +19,7 @@ from .._node import Node
 from .._nodes import Call, Nodes, Step, Steps
 from .._shared_reads import BATCH_COUNT_MAX, BATCHES_MAX
 from .._steps import drive_async
-from ..v1.calls_pb2 import CallManyRequest, CallManyResponse, Write, WriteResult
+from ..v1.calls_pb2 import CallManyRequest, Write, WriteResult
 from ..v1.groups_pb2 import CancelJobRequest
 from ..v1.streams_pb2 import ScheduleRequest, UnscheduleRequest
 from ._gate import Gate, expired
@@ -153,7 +153,7 @@ class SharedWrites:
         node = nodes.node_at(leader)
         request = CallManyRequest(writes=[_message_of(it.call.request) for it in writes])
         deadline = None if lane.is_repeatable else time.monotonic() + nodes.timeout
-        response = yield from nodes.once(node, _call_many(node), request, nodes.batch_limit, deadline)
+        response = yield from nodes.once(node, node.call_many, request, nodes.batch_limit, deadline)
         if isinstance(response, Failure):
             # A node that stops may send the results before its refusal, which says nothing about them.
             failure = Failure(response.error, response.may_have_happened or response.error.reason == "STOPPING")
@@ -207,8 +207,3 @@ def _name_of(request: SmallWrite) -> _Name:
 def _message_of(request: Message) -> Write:
     fields: dict[str, Any] = {_FIELD_NAMES[type(request)]: request}
     return Write(**fields)
-
-
-def _call_many(node: Node) -> Any:  # noqa: ANN401
-    """With one request, it has one response."""
-    return node.channel.unary_unary("/weir.v1.Calls/CallMany", CallManyRequest.SerializeToString, CallManyResponse.FromString)
