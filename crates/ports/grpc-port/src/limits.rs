@@ -48,6 +48,9 @@ pub const BATCHES_MAX: usize = 16;
 /// The memory of a wait of `WaitForJobs` in addition to its names: its future, and its entries in the replica's indexes.
 pub const JOB_WAIT_ROOM_BYTES: usize = 2 << 10;
 
+/// Divisor of the memory for clients: no wait begins while more is in use. Waits may last for hours, and must leave room for requests.
+pub const JOB_WAITS_MEMORY_PART: usize = 2;
+
 /// The memory of an unanswered append in addition to its own bytes: the command, the pending reply
 /// and the result.
 pub const APPEND_ROOM_BYTES: usize = 512;

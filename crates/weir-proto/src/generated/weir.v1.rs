@@ -6360,7 +6360,7 @@ pub mod job_wait_result {
         /// The job has ended or is unknown, or its group keeps no outcomes.
         #[prost(message, tag = "2")]
         Job(super::Job),
-        /// With the reason NOT_WATCHED, the node has no replica that keeps up: poll the job with `Groups.GetJobs`.
+        /// With the reason NOT_WATCHED, the node lacks memory, or a replica that keeps up: poll the job with `Groups.GetJobs`.
         #[prost(message, tag = "15")]
         Failure(super::Failure),
     }

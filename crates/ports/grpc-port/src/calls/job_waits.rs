@@ -1,6 +1,6 @@
 //! `WaitForJobs`: reports the jobs whose ends this node's replicas see.
 //!
-//! It never polls. Where a replica is missing or lags, the wait fails, since its client can poll a thousand jobs in one read.
+//! It never polls. Where a replica is missing or lags, or memory is short, the wait fails, since its client can poll a thousand jobs in one read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use futures::future::{AbortHandle, Abortable, BoxFuture, abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use port_common::backend::Backend;
-use port_common::failure::CallFailure;
-use shard_api::client_memory::{Purpose, Reservation};
+use port_common::failure::{CallFailure, Code};
+use shard_api::client_memory::Reservation;
 use tokio::sync::Semaphore;
 use tonic::{Status, Streaming};
 use weir_proto::v1::job_wait_result::Result as Outcome;
@@ -19,7 +19,7 @@ use weir_proto::{Message, v1};
 
 use crate::framing::Responses;
 use crate::groups::GroupsService;
-use crate::limits::{JOB_WAIT_ROOM_BYTES, READ_RESULTS_BYTES, READS_MAX};
+use crate::limits::{JOB_WAIT_ROOM_BYTES, JOB_WAITS_MEMORY_PART, READ_RESULTS_BYTES, READS_MAX};
 use crate::{leaders, tonic_errors};
 
 struct Call {
@@ -31,12 +31,11 @@ struct Call {
     running: FuturesUnordered<Abortable<BoxFuture<'static, Ended>>>,
     /// Limits the reads under way, which a burst of waits would otherwise begin all at once.
     reads: Arc<Semaphore>,
-    memory: Reservation,
 }
 
 struct Open {
     abort: AbortHandle,
-    bytes: usize,
+    _memory: Reservation,
 }
 
 struct Ended {
@@ -49,7 +48,6 @@ pub(super) fn responses(
     requests: Streaming<v1::WaitForJobsRequest>,
 ) -> Responses<v1::WaitForJobsResponse> {
     let call = Call {
-        memory: backend.shards.client_memory().charge(0),
         backend,
         requests: Some(requests),
         open: BTreeMap::new(),
@@ -89,34 +87,32 @@ impl Call {
             let message = format!("a request may have at most {READS_MAX} waits");
             return Err(CallFailure::invalid("TOO_MANY_WAITS", message));
         }
-        request.waits.into_iter().try_for_each(|wait| self.add(wait))?;
+        request.waits.into_iter().for_each(|wait| self.add(wait));
         request.withdrawn.into_iter().for_each(|number| self.remove(number));
         Ok(())
     }
 
-    fn add(&mut self, wait: v1::JobWait) -> Result<(), CallFailure> {
+    fn add(&mut self, wait: v1::JobWait) {
         let number = wait.number;
         self.remove(number);
-        let bytes = JOB_WAIT_ROOM_BYTES + wait.encoded_len();
-        if !self.memory.try_grow_to(self.memory.bytes() + bytes, Purpose::Request) {
-            return Err(CallFailure::no_request_memory());
-        }
         let slot = leaders::slot_of_either(&wait.stream, &wait.stream_bytes);
+        let memory = self.backend.shards.client_memory();
+        let reservation = memory.charge(JOB_WAIT_ROOM_BYTES + wait.encoded_len());
+        let has_room = memory.used_bytes() <= memory.bytes_max() / JOB_WAITS_MEMORY_PART;
         let watched = GroupsService::watch_job(self.backend.clone(), wait, Arc::clone(&self.reads));
-        let ended = watched.map(move |job| {
+        let ended = async move {
+            let job = if has_room { watched.await } else { Err(no_room()) };
             let result = job.map_or_else(|failure| Outcome::Failure(failure.into()), Outcome::Job);
             Ended { slot, result: v1::JobWaitResult { number, result: Some(result) } }
-        });
+        };
         let (ended, abort) = abortable(ended.boxed());
         self.running.push(ended);
-        self.open.insert(number, Open { abort, bytes });
-        Ok(())
+        self.open.insert(number, Open { abort, _memory: reservation });
     }
 
     fn remove(&mut self, number: u64) {
-        if let Some(Open { abort, bytes }) = self.open.remove(&number) {
-            abort.abort();
-            self.memory.set(self.memory.bytes() - bytes);
+        if let Some(open) = self.open.remove(&number) {
+            open.abort.abort();
         }
     }
 
@@ -134,4 +130,9 @@ impl Call {
         let leaders = leaders::of_slots(&self.backend.shards, all.iter().map(|it| it.slot));
         v1::WaitForJobsResponse { results: all.into_iter().map(|it| it.result).collect(), leaders }
     }
+}
+
+fn no_room() -> CallFailure {
+    let message = "this node has no memory for more waits; poll the job";
+    CallFailure::refused(Code::ResourceExhausted, "NOT_WATCHED", message)
 }

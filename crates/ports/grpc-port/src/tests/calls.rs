@@ -116,3 +116,18 @@ async fn each_wait_that_is_not_withdrawn_gets_one_result() {
     results.sort();
     assert_eq!(results, ["1 Cancelled", "3 Unknown", "4 NO_ID"]);
 }
+
+#[tokio::test]
+async fn no_wait_begins_while_half_of_the_memory_for_clients_is_in_use() {
+    let server = TestServer::start().await;
+    let memory = server.handle.client_memory();
+    let _taken = memory.charge(memory.bytes_max() / 2);
+    let request = v1::WaitForJobsRequest { waits: vec![v1::JobWait::default()], withdrawn: vec![] };
+    let mut client = CallsClient::new(server.channel().await);
+    let responses = in_time(client.wait_for_jobs(tokio_stream::once(request))).await.unwrap();
+    let response = in_time(responses.into_inner().message()).await.unwrap().unwrap();
+    let result = &response.results[0].result;
+    assert!(
+        matches!(result, Some(v1::job_wait_result::Result::Failure(it)) if it.reason == "NOT_WATCHED")
+    );
+}
