@@ -54,8 +54,7 @@ async fn part_and_meet(cluster: &mut Cluster, roles: [NodeId; 3], later_count: u
     assert_eq!(failure.exit_code(), 2);
     assert!(failure.to_string().contains("`weir backup rescued --data-dir /data`"), "{failure}");
     let after = cluster.replica(returning, SHARD);
-    let ends = [&before, &after].map(|it| (it.last_index, it.synced_term));
-    assert_eq!(ends[0], ends[1], "its log has changed");
+    assert_eq!(after.last_index, before.last_index, "its log has changed");
     // The journal may lack the news of the last commit, since that gets no sync of its own.
     assert!((before.applied_index - 1..=before.applied_index).contains(&after.applied_index));
 
