@@ -188,23 +188,28 @@ impl Client {
     }
 
     /// Starts the call of a follower or a consumer. A proxy may give any attempt to a frozen node, so none gets the
-    /// whole time, even with only one address.
+    /// whole time, even with only one address. `on_failure` is told of each attempt that fails.
     pub(crate) async fn open<T, F>(
         &self,
         route: Route,
         deadline: Instant,
         heartbeats: &Heartbeats,
         attempt: impl Fn(ChosenNode) -> F,
+        on_failure: impl Fn(&ChosenNode, &Status),
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.check_cluster().await?;
         let usual = limits::turn(self.0.timeout, self.nodes_count()).min(limits::KEEPALIVE_TIMEOUT);
         let first = if heartbeats.has_given_up() { limits::TURN_MIN } else { usual };
         let read_timeout = ReadTimeout::Growing { first, began: Instant::now() };
-        let retries = Retries { read_timeout, ..Retries::until(self, deadline) };
-        self.call_with(retries, route, Effect::Read, attempt).await
+        let retries = || Retries { read_timeout, ..Retries::until(self, deadline) };
+        self.check_cluster_with(retries(), &on_failure).await?;
+        let (attempt, on_failure) = (&attempt, &on_failure);
+        let observed = |node: ChosenNode| async move {
+            attempt(node.clone()).await.inspect_err(|status| on_failure(&node, status))
+        };
+        self.call_with(retries(), route, Effect::Read, observed).await
     }
 
     pub(crate) async fn call_with<T, F>(

@@ -6,6 +6,7 @@ use tokio::time::timeout_at;
 use tonic::Status;
 
 use crate::call::{Retries, Route};
+use crate::connect::ChosenNode;
 use crate::error::Effect;
 use crate::gate::expired;
 use crate::{Client, Detail, Error};
@@ -22,26 +23,48 @@ impl Client {
         self.require_format(OLDEST).await
     }
 
+    /// As [`Client::check_cluster`], with the caller's timeouts. `on_failure` is told of each attempt that fails.
+    pub(crate) async fn check_cluster_with(
+        &self,
+        retries: Retries,
+        on_failure: impl Fn(&ChosenNode, &Status),
+    ) -> Result<(), Error> {
+        self.require_format_with(OLDEST, || retries, on_failure).await
+    }
+
     /// Fails unless the cluster uses at least this format.
     pub(crate) async fn require_format(&self, needed: u32) -> Result<(), Error> {
+        self.require_format_with(needed, || Retries::new(self), |_, _| {}).await
+    }
+
+    async fn require_format_with(
+        &self,
+        needed: u32,
+        retries: impl FnOnce() -> Retries,
+        on_failure: impl Fn(&ChosenNode, &Status),
+    ) -> Result<(), Error> {
         let has_it = || self.0.format.load(Ordering::Relaxed) >= needed;
         if has_it() {
             return Ok(());
         }
-        let retries = Retries::new(self);
+        let retries = retries();
         let asking = timeout_at(retries.deadline, self.0.asking_for_format.lock()).await;
         let _asking = asking.map_err(|_| expired())?;
         if has_it() {
             return Ok(());
         }
-        let attempt = async |node| {
-            let status = self.brief_status_of(node).await?;
-            // A node that is starting may not know the format yet.
-            if status.get_ref().ready || status.get_ref().format >= needed {
-                Ok(status)
-            } else {
-                Err(Status::unavailable("the node is not ready"))
-            }
+        let on_failure = &on_failure;
+        let attempt = |node: ChosenNode| async move {
+            let failure = match self.brief_status_of(node.clone()).await {
+                // A node that is starting may not know the format yet.
+                Ok(status) if !status.get_ref().ready && status.get_ref().format < needed => {
+                    Status::unavailable("the node is not ready")
+                }
+                Ok(status) => return Ok(status),
+                Err(failure) => failure,
+            };
+            on_failure(&node, &failure);
+            Err(failure)
         };
         let used =
             self.call_with(retries, Route::AnyNode, Effect::Read, attempt).await?.format.max(1);

@@ -229,7 +229,7 @@ impl TailReader {
             }
         };
         let started = client.0.gates.tails.in_turn(client.0.timeout, |deadline| {
-            client.open(Route::AnyNode, deadline, &self.heartbeats, attempt)
+            client.open(Route::AnyNode, deadline, &self.heartbeats, attempt, |_, _| {})
         });
         let (node, responses, first) = started.await?;
         self.call = Some((node, responses));

@@ -187,13 +187,13 @@ impl Task {
     /// Starts a call at the leader or the current node, or at another one if that fails. It has no credit for entries
     /// yet, so an abandoned attempt delivers none.
     async fn start(&self) -> Result<Call, Error> {
-        let attempt = |node: ChosenNode| async move {
-            let started = self.start_at(&node).await;
-            started.map(Response::new).inspect_err(|status| drop(self.after_failure(&node, status)))
-        };
+        let attempt = |node| async move { self.start_at(&node).await.map(Response::new) };
+        let on_failure =
+            |node: &ChosenNode, status: &Status| drop(self.after_failure(node, status));
         let client = &self.group.client;
         let route = Route::LeaderOf(self.group.stream.clone());
-        client.open(route, Instant::now() + client.0.timeout, &self.heartbeats, attempt).await
+        let deadline = Instant::now() + client.0.timeout;
+        client.open(route, deadline, &self.heartbeats, attempt, on_failure).await
     }
 
     async fn start_at(&self, node: &ChosenNode) -> Result<Call, Status> {
