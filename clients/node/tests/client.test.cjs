@@ -251,8 +251,14 @@ test("a handler that blocks the event loop makes no other time out", async (t) =
   const stop = new AbortController();
   const group = await client.group("jobs", "g").declare();
   await client.appendAll("jobs", [{ ms: 0 }, { ms: 0 }, { ms: 400 }]);
+  const allBegun = new AbortController();
+  const together = once(allBegun.signal, "abort");
+  let begunCount = 0;
   /** @param {import("weir-client").Job} job */
   async function handle(job) {
+    // The stop would release a job whose handler has not begun.
+    if (++begunCount === 3) allBegun.abort();
+    await together;
     await sleep(1);
     block(job.json("ms"));
     stop.abort();
