@@ -205,7 +205,8 @@ impl Client {
         let read_timeout = ReadTimeout::Growing { first, began: Instant::now() };
         let retries = || Retries { read_timeout, ..Retries::until(self, deadline) };
         self.check_cluster_with(retries(), &on_failure).await?;
-        let (attempt, on_failure) = (&attempt, &on_failure);
+        let attempt = &attempt;
+        let on_failure = &on_failure;
         let observed = |node: ChosenNode| async move {
             attempt(node.clone()).await.inspect_err(|status| on_failure(&node, status))
         };
