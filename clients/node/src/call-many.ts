@@ -30,7 +30,7 @@ export class CallMany {
   }
 
   /** For a batch that can't be repeated, and therefore gets the whole timeout. */
-  async once(node: Node, batch: CallManyRequest): Promise<CallManyResponse__Output | Failure> {
+  async withoutRepeat(node: Node, batch: CallManyRequest): Promise<CallManyResponse__Output | Failure> {
     // grpc-js doesn't say whether a failed request was sent, so the node must first show that it is there.
     const probed = this.#calls.at(node).isFresh || (await this.repeatably(node, {}));
     if (probed instanceof Failure) return new Failure(probed.error, false);

@@ -3,15 +3,17 @@
 import { randomName } from "./append-queue";
 import { Appender } from "./appender";
 import { CallMany } from "./call-many";
-import { Entry, type Fields, fieldMessages, idMessage, idOf, refuseUnknown, whole } from "./entry";
+import { bytesOf, Entry, type Fields, fieldMessages, idBefore, idMessage, idOf, jobIdMessage, refuseUnknown, whole } from "./entry";
 import { loginOfEnvironment, passwordOfEnvironment } from "./environment";
 import { type Erased, type EraseOptions, erase } from "./erasure";
 import { Conflict, UnknownOutcome, WeirError } from "./errors";
 import type { AppendMultiResponse__Output } from "./generated/weir/v1/AppendMultiResponse";
 import type { DeleteStreamResponse__Output } from "./generated/weir/v1/DeleteStreamResponse";
+import type { ScheduleResponse__Output } from "./generated/weir/v1/ScheduleResponse";
 import type { ScheduleRequest } from "./generated/weir/v1/ScheduleRequest";
 import type { UnscheduleResponse__Output } from "./generated/weir/v1/UnscheduleResponse";
 import { Group } from "./group";
+import { requestFields } from "./job-name";
 import { JobWatches } from "./job-watches";
 import { type Attempt, Nodes, type Settings } from "./nodes";
 import type { Schema } from "./schema";
@@ -72,6 +74,12 @@ export interface When {
   /** An entry that waits under this name stays, unless you `replace` it. */
   name?: string | undefined;
   replace?: boolean | undefined;
+  /** With `replace`, the entry is due at most this long after the first of the calls. */
+  maxWaitMs?: number | undefined;
+  /** In place of a name. A later call with it, by the same producer, schedules nothing. A group's `state` and `wait` find the job by it. */
+  requestId?: string | number | bigint | undefined;
+  /** Whose `requestId` it is; `app` by default. */
+  producer?: string | undefined;
 }
 
 /** A client of one cluster. */
@@ -141,26 +149,28 @@ export class Client {
   }
 
   /** Appends an entry later, and returns its name. The metadata of an `UnknownOutcome` has that, too. */
-  async schedule(stream: string, fields: Fields | object, { name = "", replace = false, ...time }: When): Promise<string> {
+  async schedule(stream: string, fields: Fields | object, { name = "", replace = false, maxWaitMs, requestId, producer, ...time }: When): Promise<string> {
     const due = dueOf(time);
+    const own = requestId === undefined ? undefined : requestFields({ requestId, producer });
     // The others need the caller's name, and the node says so.
-    const named = { name: name || replace || due.repeat ? name : randomName() };
-    const request = { ...due, stream, fields: fieldMessages(fields), replace, ...named };
+    const named = { name: name || own || replace || due.repeat ? name : randomName() };
+    // 0 would be no limit.
+    const waitMsMax = maxWaitMs === undefined ? 0 : Math.max(whole("maxWaitMs", maxWaitMs), 1);
+    const request = { ...due, stream, fields: fieldMessages(fields), replace, waitMsMax, ...named, ...own };
     // A name is free again once its entry is due, and a late replacement would undo a newer one.
     const isFar = (time.delayMs ?? 0) >= this.#nodes.timeoutMs + LATE_WRITE_MS;
-    const repeatable = !replace && (isFar || due.repeat !== undefined);
+    const repeatable = Boolean(own?.requestId) || (!replace && (isFar || due.repeat !== undefined));
     const send = () =>
-      this.#writes.write({
+      this.#writes.write<ScheduleResponse__Output>({
         stream,
-        name: `entry ${named.name}`,
+        name: `entry ${named.name || own?.requestId}`,
         message: { schedule: request },
         bytes: request.fields.reduce((sum, it) => sum + it.name.length + it.value.length, 0),
         responseIn: (result) => result.schedule,
-        attempt: (node, ...rest) => node.streams.schedule(request, ...rest),
+        attempt: this.#nodes.inNewestFormat((node, ...rest) => node.streams.schedule(request, ...rest), Boolean(own || waitMsMax)),
         repeatable,
       });
-    await this.#tracing.sending(stream, [request], send, due.repeat !== undefined).catch(addIfUnknown(named));
-    return named.name;
+    return (await this.#tracing.sending(stream, [request], send, due.repeat !== undefined).catch(addIfUnknown(own ?? named))).name;
   }
 
   /** Cancels a scheduled entry. Returns false if none has this name: it may have been appended. */
@@ -190,6 +200,17 @@ export class Client {
     // A return from the loop would cancel the call, which a trace shows as an error.
     for await (const entry of this.read(stream, { reverse: true, limit: 1 })) newest = entry;
     return newest;
+  }
+
+  /** The entry with this id, if the stream has it. */
+  async get(stream: string, id: string): Promise<Entry | undefined> {
+    const getEntry = { stream, id: jobIdMessage(id) };
+    const shared = (await this.#reads.read(stream, { getEntry }))?.getEntry;
+    if (shared) return shared.entry ? new Entry(shared.entry) : undefined;
+    const range = { after: idOf(idBefore(getEntry.id)), before: `${getEntry.id.ms}-${BigInt(getEntry.id.seq) + 1n}` };
+    let found: Entry | undefined;
+    for await (const entry of this.read(stream, { ...range, throwIfTrimmed: false, throwIfLost: false })) found = entry;
+    return found;
   }
 
   /** As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun. */
@@ -229,7 +250,7 @@ export class Client {
   /** A consumer group, which need not exist yet. */
   group(stream: string, name: string): Group {
     const shared = { reads: this.#reads, writes: this.#writes, watches: this.#watches };
-    return new Group({ nodes: this.#nodes, ...shared, tracing: this.#tracing, convert: (job) => job }, stream, name);
+    return new Group({ nodes: this.#nodes, ...shared, tracing: this.#tracing, convert: (job) => job, dataOf: () => undefined, storedAs: bytesOf }, stream, name);
   }
 
   /** A stream whose entries fit a schema, such as one of zod. */
@@ -287,10 +308,7 @@ function addIfUnknown(metadata: Record<string, string>): (error: unknown) => nev
 }
 
 /** The producer and the request id by which a node knows a repeated append, if the caller has chosen them. */
-function ownId({ requestId, producer = "app", firstWins = false, ...rest }: AppendOptions): { producer?: string; requestId?: string; firstWins?: boolean } {
+function ownId({ requestId, producer, firstWins = false, ...rest }: AppendOptions): { producer?: string; requestId?: string; firstWins?: boolean } {
   refuseUnknown(rest);
-  if (requestId === undefined) return {};
-  // The encoder has always made text of a number. Of `null` or an object it would make the same id for all.
-  if (!["string", "number", "bigint"].includes(typeof requestId)) throw new TypeError("requestId must be text or a number");
-  return { producer, requestId: String(requestId), firstWins };
+  return requestId === undefined ? {} : { ...requestFields({ requestId, producer }), firstWins };
 }

@@ -1,22 +1,26 @@
 // `Group`: declaring and inspecting a consumer group, and working for it.
 
 import { type BatchHandler, type BatchOptions, workInBatches } from "./batches";
-import { checkedOptions, jobIdMessage, refuseUnknown, whole } from "./entry";
-import { LettersKept, WeirError } from "./errors";
+import { checkedOptions, type Entry, refuseUnknown, whole } from "./entry";
+import { WeirError } from "./errors";
 import type { DeclareGroupResponse__Output } from "./generated/weir/v1/DeclareGroupResponse";
 import type { Group__Output } from "./generated/weir/v1/Group";
 import type { Job__Output } from "./generated/weir/v1/Job";
 import type { Policy } from "./generated/weir/v1/Policy";
-import type { RedriveResponse__Output } from "./generated/weir/v1/RedriveResponse";
+import type { Selection as SelectionMessage } from "./generated/weir/v1/Selection";
 import { callHandler, checkHandler, cut, type Handler, type Job } from "./job";
+import { type JobName, type NameFields, nameFields, shown } from "./job-name";
 import { JobState } from "./job-state";
 import type { JobWatches } from "./job-watches";
 import type { Nodes } from "./nodes";
+import { fieldText, type StoredAs } from "./reading";
 import type { Warn } from "./runs";
+import { cancelJobs, type ListedJob, listJobs, redrive } from "./selected-jobs";
+import { checkFlags, type Selection, selectionMessage } from "./selection";
 import type { SharedReads } from "./shared-reads";
 import type { SharedWrites } from "./shared-writes";
 import type { Tracing } from "./tracing";
-import { readJobs, type WaitOptions, waitFor } from "./waits";
+import { readJob, Waiting, type WaitOptions } from "./waits";
 import { type Names, Worker, type WorkOptions, warnOnConsole } from "./worker";
 
 /** The options of `XGROUP SETPOLICY`. 0 is no limit. */
@@ -38,6 +42,10 @@ export interface PolicyOptions {
   maxBacklog?: number | undefined;
   priorityBy?: string | undefined;
   keepOutcomesMs?: number | undefined;
+  /** A job that no worker has begun within this time is cancelled. */
+  startWithinMs?: number | undefined;
+  /** With `orderBy`, a waiting job is cancelled once its key has a newer one. */
+  newestWins?: boolean | undefined;
 }
 
 /** The fields that each option has in the messages. */
@@ -56,6 +64,8 @@ const FIELDS: Record<keyof PolicyOptions, string[]> = {
   maxBacklog: ["backlog_max"],
   priorityBy: ["priority_by"],
   keepOutcomesMs: ["keep_outcomes_ms"],
+  startWithinMs: ["start_within_ms"],
+  newestWins: ["newest_wins"],
 };
 
 export interface DeclareOptions extends PolicyOptions {
@@ -72,6 +82,13 @@ export interface GroupOptions extends PolicyOptions {
   fromEnd?: boolean | undefined;
   /** A group with another policy stays as it is, instead of being an error. */
   existOk?: boolean | undefined;
+}
+
+export interface RedriveOptions extends Selection {
+  /** Appends entries anew that no longer exist. The stream's other groups skip them. */
+  addMissing?: boolean | undefined;
+  /** The jobs begin without the values that they have saved. */
+  afresh?: boolean | undefined;
 }
 
 /** The numbers of a group's entries that are not finished. */
@@ -92,6 +109,9 @@ export interface Internals<J extends Job> {
   tracing: Tracing;
   /** Throws if the job doesn't fit the stream's type. */
   convert(job: Job): J;
+  /** The payload of an entry in a typed stream. */
+  dataOf(entry: Entry): unknown;
+  storedAs: StoredAs;
 }
 
 /** For typed streams and the helpers of tests. */
@@ -141,8 +161,9 @@ export class Group<J extends Job = Job> {
   async create({ fromEnd, existOk, ...options }: GroupOptions = {}): Promise<this> {
     const position = fromEnd ? { end: true } : null;
     const request = { ...this.#names, policy: policyOf(this.stream, options), position };
+    const isNew = Boolean(request.policy.noProtect || options.startWithinMs || options.newestWins);
     try {
-      await this.#nodes.call((node, ...rest) => node.groups.createGroup(request, ...rest), true);
+      await this.#nodes.call(this.#nodes.inNewestFormat((node, ...rest) => node.groups.createGroup(request, ...rest), isNew), true);
     } catch (error) {
       if (!(existOk && error instanceof WeirError && error.reason === "GROUP_EXISTS")) throw error;
     }
@@ -156,19 +177,35 @@ export class Group<J extends Job = Job> {
     return { waiting: Number(group.lag), pending: Number(group.pendingCount), dead };
   }
 
-  /** The state of a job. Without `keepOutcomesMs`, one that has ended is `unknown`. */
-  async state(id: string): Promise<JobState> {
-    const ids = [jobIdMessage(id)];
-    const shared = await this.#internals.reads.read(this.stream, { getJobs: { ...this.#names, ids } });
-    return new JobState(shared?.getJobs?.jobs[0] ?? (await readJobs(this.#nodes, this.#names, ids))[0]);
+  /**
+   * The state of a job. Without `keepOutcomesMs`, one that has ended is `unknown`. Here and in `wait`, `watch` and `cancel`, `{ requestId }` can
+   * stand for the id. Until such a job is due, it is `scheduled`.
+   */
+  async state(job: JobName): Promise<JobState> {
+    return new JobState(await readJob(this.#internals, this.#names, nameFields(job)));
   }
 
   /**
    * Waits until a job is done, dead or cancelled, through any outage of the cluster. All waits share their calls. Throws
    * `WaitTimeout` after `timeoutMs`, and `NoOutcome` if the job is unknown or the group lacks `keepOutcomesMs`.
    */
-  async wait(id: string, options: WaitOptions = {}): Promise<JobState> {
-    return waitFor(this.#internals, this.#names, id, checkedOptions(options, "{ timeoutMs: 30_000 }"));
+  async wait(job: JobName, options: WaitOptions = {}): Promise<JobState> {
+    return new Waiting(this.#internals, this.#names, job, options).next();
+  }
+
+  /** As `wait`, but it yields the state now, and after each delivery, retry and save. It may skip states, but never the end. */
+  async *watch(job: JobName, options: WaitOptions = {}): AsyncGenerator<JobState> {
+    const waiting = new Waiting(this.#internals, this.#names, job, options, "0");
+    for (let state: JobState | undefined; !state?.hasEnded; ) {
+      state = await waiting.next();
+      yield state;
+    }
+  }
+
+  /** The jobs in a `state`, or all but the unknown ones, with the options by which `read` selects entries. The oldest comes first. */
+  async *jobs(selection: Selection = {}): AsyncGenerator<ListedJob<J extends { data: infer T } ? T : undefined>> {
+    const { dataOf } = this.#internals;
+    yield* listJobs(this.#nodes, this.#names, this.#selection(selection), dataOf as (entry: Entry) => never);
   }
 
   /**
@@ -176,39 +213,48 @@ export class Group<J extends Job = Job> {
    * dead letter is deleted. If a node fails meanwhile, the call is repeated. It may then find that it has already cancelled the job, or
    * throw `UnknownOutcome` if the group keeps no outcomes.
    */
-  async cancel(id: string, options: { reason?: string | undefined } = {}): Promise<JobState> {
-    const { reason = "", ...unknown } = checkedOptions(options, '{ reason: "withdrawn" }');
+  cancel(job: JobName, options?: { reason?: string | undefined }): Promise<JobState>;
+  /** Cancels all jobs that a selection matches now, and returns their number. Without a `state`, those are the jobs that have yet to end. */
+  cancel(selection: Selection, options?: { reason?: string | undefined; dryRun?: boolean | undefined }): Promise<number>;
+  async cancel(which: JobName | Selection, options: { reason?: string | undefined; dryRun?: boolean | undefined } = {}): Promise<JobState | number> {
+    const { reason: stated = "", ...others } = checkedOptions(options, '{ reason: "withdrawn" }');
+    const reason = cut(String(stated));
+    if (typeof which !== "object" || which === null || "requestId" in which) {
+      refuseUnknown(others);
+      return this.#cancelOne(nameFields(which), reason);
+    }
+    const { dryRun = false, ...unknown } = others;
     refuseUnknown(unknown);
-    const request = { ...this.#names, id: jobIdMessage(id), reason: cut(String(reason)) };
+    checkFlags({ dryRun });
+    return cancelJobs(this.#nodes, { ...this.#names, selection: this.#selection(which), reason, dryRun });
+  }
+
+  async #cancelOne(job: NameFields, reason: string): Promise<JobState> {
+    const request = { ...this.#names, ...job, reason };
     const before = await this.#internals.writes.write<Job__Output>({
       stream: this.stream,
-      name: `job ${id} ${this.name}`,
+      name: `job ${shown(job)} ${this.name}`,
       message: { cancelJob: request },
-      bytes: request.reason.length,
+      bytes: reason.length,
       responseIn: (result) => result.cancelJob,
-      attempt: (node, ...rest) => node.groups.cancelJob(request, ...rest),
+      attempt: this.#nodes.inNewestFormat((node, ...rest) => node.groups.cancelJob(request, ...rest), !job.id),
       // A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
-      repeatable: (job) => job.state !== "JOB_STATE_UNKNOWN",
+      repeatable: (found) => found.state !== "JOB_STATE_UNKNOWN",
     });
     return new JobState(before);
   }
 
   /**
-   * Gives all its dead letters back to the group. Throws `LettersKept` if some stay, because their entries no longer exist.
-   * `addMissing` appends those anew, and the stream's other groups skip them.
+   * Gives its dead letters back to the group: all, or those of a selection as for `jobs`. Throws `LettersKept` if some stay, because their
+   * entries no longer exist.
    */
-  async redrive({ addMissing = false, ...rest } = {}): Promise<{ redriven: number; kept: number }> {
-    refuseUnknown(rest);
-    const request = { ...this.#names, all: true, addMissing, pageToken: Buffer.alloc(0) as Buffer };
-    const total = { redriven: 0, kept: 0 };
-    do {
-      const step = await this.#nodes.call<RedriveResponse__Output>((node, ...rest) => node.groups.redrive(request, ...rest), false);
-      total.redriven += Number(step.redriven);
-      total.kept += Number(step.kept);
-      request.pageToken = step.nextPageToken;
-    } while (request.pageToken.length > 0);
-    if (total.kept > 0) throw new LettersKept(total.redriven, total.kept, addMissing);
-    return total;
+  async redrive({ addMissing = false, afresh = false, ...selection }: RedriveOptions = {}): Promise<{ redriven: number; kept: number }> {
+    checkFlags({ afresh });
+    return redrive(this.#nodes, { ...this.#names, selection: this.#selection(selection), addMissing, afresh });
+  }
+
+  #selection({ having, ...others }: Selection): SelectionMessage {
+    return selectionMessage({ ...others, having: having === undefined ? having : fieldText("having", having, this.#internals.storedAs) });
   }
 
   /**
@@ -235,7 +281,7 @@ export class Group<J extends Job = Job> {
 }
 
 function policyOf(stream: string, options: PolicyOptions): Policy {
-  const { ackWaitMs = 30_000, backoffMs = [], maxDeliver, deadLetter, protect, ...others } = options;
+  const { ackWaitMs = 30_000, backoffMs = [], maxDeliver, deadLetter, protect, startWithinMs, newestWins, ...others } = options;
   const { orderBy, maxPending, jitterPercent, fairBy, perKey, rate, maxBacklog, priorityBy, keepOutcomesMs, ...rest } = others;
   refuseUnknown(rest);
   const usualDeadLetter = stream.includes("}") ? `${stream}:dead` : `{${stream}}:dead`;
@@ -248,6 +294,8 @@ function policyOf(stream: string, options: PolicyOptions): Policy {
     deadLetterStream: deadLetter ?? (maxDeliver ? usualDeadLetter : ""),
     protect,
     noProtect: protect === false || undefined,
+    startWithinMs: startWithinMs === undefined ? undefined : whole("startWithinMs", startWithinMs),
+    newestWins,
     controls: unlessEmpty({ orderBy, pendingMax: whole("maxPending", maxPending), jitterPercent: whole("jitterPercent", jitterPercent) }),
     quotas: unlessEmpty({
       fairBy,

@@ -1,18 +1,19 @@
 // `JobState`: where a job is in its life, and how it has ended. Results are JSON.
 
-import { idOf, withoutLoss } from "./entry";
+import { idOf } from "./entry";
 import { JobFailed, NoOutcome, ResultDropped } from "./errors";
 import type { Job__Output } from "./generated/weir/v1/Job";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { RetryRules } from "./job";
-import { keepingNumber, parse, stringify } from "./json";
+import { storedJson, valueIn } from "./json";
 
-const NAMES = ["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"] as const;
+const NAMES = ["scheduled", "waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"] as const;
 
 export type StateName = (typeof NAMES)[number];
 
 /** The state of one entry in one group. What doesn't apply to the state is empty, 0 or undefined. */
 export class JobState {
+  /** Empty while the job is scheduled, and for a request id that is unknown. */
   readonly id: string;
   readonly name: StateName;
   /** What holds a waiting job: `resume`, `job`, `consumer`, `rate`, `place` or `turn`. */
@@ -21,7 +22,7 @@ export class JobState {
   readonly blockingId: string | undefined;
   readonly consumer: string;
   readonly deliveries: number;
-  /** The time until a retry. */
+  /** The time until a retry, or until a scheduled job is due. */
   readonly dueInMs: number;
   /** The job is retrying because its worker has put it off, and not because it has failed. */
   readonly snoozed: boolean;
@@ -31,9 +32,12 @@ export class JobState {
   readonly rawResult: Buffer | undefined;
   /** The job is done, but its result was too large or no JSON, or the cluster had no room for it. */
   readonly resultDropped: boolean;
+  readonly rawSaved: Buffer | undefined;
+  /** The name for `unschedule`. */
+  readonly scheduledName: string;
 
   constructor(job: Job__Output) {
-    this.id = idOf(job.id);
+    this.id = job.id ? idOf(job.id) : "";
     this.name = NAMES.find((name) => job.state === `JOB_STATE_${name.toUpperCase()}`) ?? "unknown";
     this.waitsFor = job.waitsFor;
     this.blockingId = job.blockingId ? idOf(job.blockingId) : undefined;
@@ -45,6 +49,8 @@ export class JobState {
     this.endedAt = job.endedMs === undefined ? undefined : new Date(Number(job.endedMs));
     this.rawResult = job.result;
     this.resultDropped = job.resultDropped;
+    this.rawSaved = job.saved;
+    this.scheduledName = job.scheduledName;
   }
 
   get hasEnded(): boolean {
@@ -61,19 +67,19 @@ export class JobState {
       throw this.hasEnded ? new JobFailed(message) : new NoOutcome(message);
     }
     if (this.resultDropped) throw new ResultDropped(this.id);
-    const text = this.rawResult?.toString();
-    try {
-      return text === undefined ? undefined : parse(text);
-    } catch {
-      return text;
-    }
+    return valueIn(this.rawResult);
   }
 
-  /** With the `result` of a job that is done, in the place of `rawResult`. A `bigint` in it becomes text. */
+  /** What a handler has last saved with `job.save`; undefined if none has, and once the job has ended. */
+  get saved(): unknown {
+    return valueIn(this.rawSaved);
+  }
+
+  /** With `saved`, and the `result` of a job that is done, in the place of their bytes. A `bigint` in them becomes text. */
   toJSON(): object {
     const result = this.name === "done" && !this.resultDropped ? this.result : undefined;
-    const json = JSON.stringify(result, (_, it) => (typeof it === "bigint" ? String(it) : it));
-    return { ...this, rawResult: undefined, result: json && JSON.parse(json) };
+    const json = JSON.stringify({ result, saved: this.saved }, (_, it) => (typeof it === "bigint" ? String(it) : it));
+    return { ...this, rawResult: undefined, rawSaved: undefined, ...JSON.parse(json) };
   }
 }
 
@@ -93,7 +99,7 @@ export function acknowledgement(id: string, value: unknown, rules: RetryRules, w
 
 function encoded(value: unknown, bytesMax: number): Buffer | Unfit {
   try {
-    const json = Buffer.from(stringify(value, (name, it) => keepingNumber(withoutLoss(name, it))));
+    const json = storedJson(value);
     return json.length > bytesMax ? new Unfit(`it has ${json.length} bytes, and the limit is ${bytesMax}`) : json;
   } catch (error) {
     return new Unfit(`it cannot be stored as JSON: ${error}`);

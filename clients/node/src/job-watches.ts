@@ -1,7 +1,6 @@
 // `JobWatches`: asks the nodes to report the ends of jobs, by one open `WaitForJobs` for each node.
 
 import { BATCH_COUNT_MAX } from "./batcher";
-import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { Job__Output } from "./generated/weir/v1/Job";
 import type { JobWait } from "./generated/weir/v1/JobWait";
 import type { WaitForJobsRequest } from "./generated/weir/v1/WaitForJobsRequest";
@@ -33,11 +32,11 @@ export class JobWatches {
     this.#calls.close();
   }
 
-  /** Calls `report` once the job has ended or can get no outcome. Returns a function that withdraws the watch. */
-  watch(names: Names, id: EntryId__Output, report: (job: Report) => void): () => void {
+  /** Calls `report` once the job has ended, has another version than `seenVersion`, or can get no outcome. Returns a function that withdraws the watch. */
+  watch(names: Names, wait: Pick<JobWait, "id" | "seenVersion">, report: (job: Report) => void): () => void {
     const call = this.#calls.at(this.nodes.nodeFor(names.stream));
     const number = call.expect({ onAnswer: report, onEnd: () => report(undefined) });
-    this.#unsentOf(call).waits.push({ ...names, id, number });
+    this.#unsentOf(call).waits.push({ ...names, id: wait.id, seenVersion: wait.seenVersion, number });
     return () => {
       this.#unsentOf(call).withdrawn.push(number);
       call.forget(number);

@@ -5,10 +5,12 @@ import { Entry, refuseUnknown, whole } from "./entry";
 import type { Delivery__Output } from "./generated/weir/v1/Delivery";
 import type { RetryRules__Output } from "./generated/weir/v1/RetryRules";
 import type { Settlement } from "./generated/weir/v1/Settlement";
+import { storedJson, valueIn } from "./json";
 
 // The limits of a node, which would refuse a whole batch of settlements for one above them.
 const DELAY_MS_MAX = 30 * 86_400_000;
 const REASON_MAX = 1024;
+const SAVED_BYTES_MAX = 8 << 10;
 
 /** The most causes of an error that go into a reason. */
 const CAUSES_MAX = 16;
@@ -26,7 +28,7 @@ export type RetryRules = RetryRules__Output | null;
 /** The job was `cancelled`, was `taken` by another worker, has `timed_out`, or the worker has `stopped`. */
 export type LostBecause = "cancelled" | "taken" | "timed_out" | "stopped";
 
-/** The `reason` of a job's aborted `signal`. */
+/** The `reason` of a job's aborted `signal`, and what its `save` then throws. */
 export class JobLost extends Error {
   constructor(readonly because: LostBecause, message: string) {
     super(message);
@@ -38,11 +40,17 @@ export class Job extends Entry {
   /** The delivery count: 1 the first time. */
   readonly deliveries: number;
   readonly #lost: Pick<AbortController, "signal">;
+  readonly #send: ((value: Buffer) => Promise<void>) | undefined;
+  #saved: Buffer | undefined;
 
-  constructor(message: Delivery__Output, lost: AbortSignal | Pick<AbortController, "signal">) {
+  /** Without `send`, a saved value stays in the job. */
+  constructor(message: Delivery__Output, lost: AbortSignal | Pick<AbortController, "signal">, send?: (value: Buffer) => Promise<void>) {
     super(message.entry);
     this.deliveries = Number(message.deliveries);
     this.#lost = "signal" in lost ? lost : { signal: lost };
+    this.#send = send;
+    // A copy, since the bytes are part of a whole response.
+    this.#saved = message.saved && Buffer.from(message.saved);
   }
 
   /** Aborted when the entry is no longer this worker's, as after a cancellation. Stop then: the handler's outcome has no effect. */
@@ -54,6 +62,26 @@ export class Job extends Entry {
   /** Why `signal` is aborted. */
   get lostBecause(): LostBecause | undefined {
     return this.signal.reason instanceof JobLost ? this.signal.reason.because : undefined;
+  }
+
+  /** What this delivery or an earlier one has last saved; undefined at first. */
+  // biome-ignore lint/suspicious/noExplicitAny: only the handler knows what it has saved.
+  get saved(): any {
+    return valueIn(this.#saved);
+  }
+
+  /**
+   * Stores the job's progress, as JSON of up to 8 KiB, and extends the job's time. It returns once the value is on disk, and waits out an
+   * outage. The value survives retries and a killed worker, and `state` and `watch` show it. Throws `JobLost` if the job is no longer this worker's.
+   */
+  save(value: unknown): Promise<void> {
+    const json = storedJson(value ?? null);
+    if (json.length > SAVED_BYTES_MAX) throw new RangeError(`the value has ${json.length} bytes as JSON, and a job can save at most ${SAVED_BYTES_MAX}`);
+    this.#saved = json;
+    const saving = this.#send?.(json) ?? Promise.resolve();
+    // If nobody awaits a save, the loss of its job must not end the process as an unhandled rejection.
+    saving.catch(() => {});
+    return saving;
   }
 
   override toJSON(): ReturnType<Entry["toJSON"]> & { deliveries: number } {

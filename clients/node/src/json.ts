@@ -1,7 +1,8 @@
-// The JSON of typed payloads. It keeps all digits of an integer, which Node.js 20 has no way to ask of `JSON`.
+// The JSON of typed payloads, results and saved values. It keeps all digits of an integer, which Node.js 20 has no way to ask of `JSON`.
 
 import { randomUUID } from "node:crypto";
 import { types } from "node:util";
+import { withoutLoss } from "./entry";
 
 /** Begins a text that stands for a large integer while `JSON` handles it. */
 const MARK = randomUUID();
@@ -40,4 +41,19 @@ function portable(this: Record<string, unknown>, name: string, value: unknown): 
   const original = this[name];
   if (types.isDate(original)) return dateText(original);
   return typeof value === "bigint" ? `${MARK}${value}` : value;
+}
+
+/** The JSON of a job's result or saved value. It throws for what would not read back. */
+export function storedJson(value: unknown): Buffer {
+  return Buffer.from(stringify(value, (name, it) => keepingNumber(withoutLoss(name, it))));
+}
+
+/** The inverse of `storedJson`. A Redis client may have stored what is no JSON, which comes as text. */
+export function valueIn(stored: Buffer | undefined): unknown {
+  const text = stored?.toString();
+  try {
+    return text === undefined ? undefined : parse(text);
+  } catch {
+    return text;
+  }
 }

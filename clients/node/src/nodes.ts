@@ -2,8 +2,8 @@
 
 import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type CallOptions, connectivityState, Metadata, type requestCallback, status } from "@grpc/grpc-js";
-import { errorOf, Failure, Unavailable, UnknownOutcome, WeirError } from "./errors";
+import { type CallOptions, connectivityState, Metadata, type requestCallback, type ServiceError, status } from "@grpc/grpc-js";
+import { errorOf, Failure, formatTooOld, Unavailable, UnknownOutcome, WeirError } from "./errors";
 import { Gate } from "./gate";
 import type { Leader__Output } from "./generated/weir/v1/Leader";
 import { retryKnownMethods } from "./known-methods";
@@ -23,6 +23,7 @@ const OPEN_CALLS_MAX = 64;
 /** The previous release, and its format. Older nodes would ignore the newer fields of a request. */
 const OLDEST_RELEASE = "0.8.0";
 const OLDEST_FORMAT = 17;
+const NEWEST_FORMAT = 18;
 
 const NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)";
 
@@ -153,9 +154,13 @@ export class Nodes {
     this.#connections.delete(node);
   }
 
+  #checkOpen(): void {
+    if (this.#isClosed) throw new Error("the client is closed");
+  }
+
   /** A connection with room for one more streaming call. The caller lowers its `openCallsCount` when that has ended. */
   async reserve(node: Node, timeoutMs = PING_TIMEOUT_MS): Promise<Connection> {
-    if (this.#isClosed) throw new Error("the client is closed");
+    this.#checkOpen();
     const all = this.#connectionsOf(node);
     const connection = all.find((it) => it.openCallsCount < OPEN_CALLS_MAX) ?? { stubs: this.#connect(node.address), openCallsCount: 0 };
     if (!all.includes(connection)) all.push(connection);
@@ -196,6 +201,19 @@ export class Nodes {
     this.#disconnect(node);
     Object.assign(node, this.#connect(node.address));
     this.#connectedAt = performance.now();
+  }
+
+  /** For a request with fields that a node of the previous release would ignore. The attempt fails unless the cluster knows them. */
+  inNewestFormat<T>(attempt: Attempt<T>, isNeeded = true): Attempt<T> {
+    const canSend = () => !isNeeded || this.#format >= NEWEST_FORMAT;
+    return (node, metadata, options, done) => {
+      if (canSend()) return attempt(node, metadata, options, done);
+      // The upgrade may have been finished since the last response.
+      return checkHealth(node, metadata, options, (error) => {
+        if (!error && canSend()) attempt(node, metadata, options, done);
+        else done(error ?? (formatTooOld() as Error as ServiceError));
+      });
+    };
   }
 
   /** Sends a request until a node answers it, or it must not be sent again. With a `stream`, it goes to that one's leader. */
@@ -239,6 +257,7 @@ export class Nodes {
 
   /** One attempt. A request that can't be repeated has a `deadline`, and the limit is then for reaching the node. */
   async once<T>(node: Node, attempt: Attempt<T>, limitMs: number, deadline?: number): Promise<T | Failure> {
+    this.#checkOpen();
     let isSent = false;
     try {
       // grpc-js doesn't say whether a failed call was sent, so the node must first show that it is there.

@@ -14,7 +14,7 @@ import { HEARTBEAT_MS, Silence } from "./silence";
 /** `"NAME"` for a field with any value, and `"NAME=VALUE"` or `{ NAME: value }` for exactly that field. */
 export type FieldFilter = string | Readonly<Record<string, unknown>>;
 
-type StoredAs = (name: string, value: unknown) => Uint8Array;
+export type StoredAs = (name: string, value: unknown) => Uint8Array;
 
 export interface ReadOptions {
   after?: string | undefined;

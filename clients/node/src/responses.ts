@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientReadableStream } from "@grpc/grpc-js";
+import { onAbort } from "./abort";
 import { TIMER_MS_MAX } from "./alarm";
 import { Failure, WeirError } from "./errors";
 import type { Node } from "./node";
@@ -88,25 +89,11 @@ async function* responsesAt<T>(nodes: Nodes, node: Node, read: Read<T>, deadline
 export async function* cancelledAtEnd<T>(call: ClientReadableStream<T>, signal?: AbortSignal): AsyncGenerator<T> {
   // Cancelling emits an error when the loop no longer listens.
   call.on("error", () => {});
-  const calls = signal && callsOf(signal).add(call);
+  const ignoreSignal = signal && onAbort(signal, () => call.cancel());
   try {
     yield* call;
   } finally {
-    calls?.delete(call);
+    ignoreSignal?.();
     call.cancel();
   }
-}
-
-const callsBySignal = new WeakMap<AbortSignal, Set<{ cancel(): void }>>();
-
-/** The calls of a signal share one listener, since Node.js warns of more than ten. */
-function callsOf(signal: AbortSignal): Set<{ cancel(): void }> {
-  const calls = callsBySignal.get(signal) ?? new Set();
-  if (!callsBySignal.has(signal)) {
-    callsBySignal.set(signal, calls);
-    signal.addEventListener("abort", () => {
-      for (const call of calls) call.cancel();
-    });
-  }
-  return calls;
 }

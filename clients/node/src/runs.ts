@@ -55,6 +55,14 @@ export interface Run {
   onTimeout?: () => void;
   lost: AbortController;
   isLost: boolean;
+  savesCount: number;
+}
+
+interface Save {
+  value: Buffer;
+  isSent: boolean;
+  resolve(): void;
+  reject(error: unknown): void;
 }
 
 export type Batch = { run: Run; settlement: Settlement }[];
@@ -68,6 +76,8 @@ export class Runs {
   extendAt = Infinity;
   /** Those of `running` that have timed out, and keep only their keys. */
   readonly #overdue = new Map<Run, { outcome: Settlement; until: number }>();
+  /** The saves without a result. Only the first of a run is under way, so they keep their order. */
+  readonly #saves = new Map<Run, Save[]>();
   /** The delivery count, the time and the settlement of each success, by id, until its acknowledgement is confirmed. */
   readonly #unconfirmed = new Map<string, { count: number; at: number; outcome: Settlement }>();
 
@@ -102,6 +112,19 @@ export class Runs {
     this.running.add(run);
     this.extendAt = Math.min(this.extendAt, delivery.extendAt);
     return true;
+  }
+
+  save(run: Run, value: Buffer): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#saves.set(run, [...(this.#saves.get(run) ?? []), { value, isSent: false, resolve, reject }]);
+      if (run.isLost || !this.running.has(run)) this.#refuseSaves(run);
+    });
+  }
+
+  #refuseSaves(run: Run): void {
+    const error = run.lost.signal.reason ?? new JobLost("taken", "the handler has ended; await `save`");
+    for (const save of this.#saves.get(run) ?? []) save.reject(error);
+    this.#saves.delete(run);
   }
 
   /** Takes the outcome of a handler, unless that was given up before. */
@@ -155,9 +178,10 @@ export class Runs {
     if (because !== "cancelled") this.warn(`entry ${run.job.id}: ${message}`);
     run.isLost = true;
     run.lost.abort(new JobLost(because, message));
+    this.#refuseSaves(run);
   }
 
-  /** The extensions that are due, and the settlements that fit beside them. */
+  /** The extensions that are due, and the saves and settlements that fit beside them. */
   nextBatch(now: number): Batch {
     const batch: Batch = [];
     if (this.extendAt <= now) {
@@ -171,11 +195,37 @@ export class Runs {
         this.extendAt = Math.min(this.extendAt, delivery.extendAt);
       }
     }
+    let bytes = this.#addSaves(batch);
     let count = 0;
-    for (let bytes = 0; count < Math.min(this.ended.length, SETTLEMENTS_MAX - batch.length) && bytes < RESULTS_BYTES_MAX; count++) {
+    for (; count < Math.min(this.ended.length, SETTLEMENTS_MAX - batch.length) && bytes < RESULTS_BYTES_MAX; count++) {
       bytes += this.ended[count]?.settlement.result?.length ?? 0;
     }
     return batch.concat(this.ended.splice(0, count));
+  }
+
+  /** Returns the size of their values. A save whose token is refused waits, since a newer token may come. */
+  #addSaves(batch: Batch): number {
+    let bytes = 0;
+    for (const [run, [save]] of this.#saves) {
+      if (!this.running.has(run)) this.#refuseSaves(run);
+      else if (save && !save.isSent && !run.delivery.wasRefused && batch.length < SETTLEMENTS_MAX && bytes < RESULTS_BYTES_MAX) {
+        save.isSent = true;
+        bytes += save.value.length;
+        batch.push({ run, settlement: { token: run.delivery.token, action: "SAVE", saved: save.value, saveNumber: ++run.savesCount } });
+      }
+    }
+    return bytes;
+  }
+
+  #noteSave(run: Run, result: SettleResult__Output | undefined): void {
+    const [save, ...later] = this.#saves.get(run) ?? [];
+    if (!save) return;
+    save.isSent = false;
+    if (result === "NOT_SAVED") this.warn(`job ${run.job.id} goes on, but its value was not saved: a node is short of memory or disk space`);
+    else if (result !== "SETTLED") return;
+    save.resolve();
+    if (later.length > 0) this.#saves.set(run, later);
+    else this.#saves.delete(run);
   }
 
   beginDraining(now: number): void {
@@ -201,16 +251,18 @@ export class Runs {
   noteResult({ run, settlement }: Batch[number], result: SettleResult__Output | undefined, states: States, now: number): void {
     const { delivery } = run;
     const { id } = run.job;
-    if (result === "SETTLED") {
+    const isExtension = settlement.action === "EXTEND" || settlement.action === "SAVE";
+    if (settlement.action === "SAVE") this.#noteSave(run, result);
+    if (result === "SETTLED" || result === "NOT_SAVED") {
       if (settlement.action === "ACK") this.#unconfirmed.delete(id);
-      if (settlement.action === "EXTEND") Object.assign(delivery, { wasLate: mayHaveTimedOut(delivery, now), extendedAt: now });
+      if (isExtension) Object.assign(delivery, { wasLate: mayHaveTimedOut(delivery, now), extendedAt: now });
     } else if (result === "PARKED") {
       this.warn(`entry ${id} will not come again: its group has no policy, or no dead-letter stream`);
-    } else if (settlement.action !== "EXTEND") {
+    } else if (!isExtension) {
       if (!run.isLost && !isCancelled(delivery, states.get(id), now)) this.warn(`entry ${id} was settled or delivered again meanwhile`);
     } else if (this.running.has(run) && settlement.token === delivery.token) {
-      if (delivery.wasRefused) this.#loseToken(run, isCancelled(delivery, states.get(id), now));
-      else this.#awaitNewerDelivery(delivery, now);
+      if (!delivery.wasRefused) this.#awaitNewerDelivery(delivery, now);
+      else if (settlement.action === "EXTEND") this.#loseToken(run, isCancelled(delivery, states.get(id), now));
     }
   }
 

@@ -58,7 +58,7 @@ export class SharedReads {
       const error = result.failure && this.nodes.noteFailure(node, errorIn(result.failure));
       if (error?.isTemporary) read.resolve();
       else if (error) read.reject(error);
-      else if (result.lastEntry ?? result.getGroup ?? result.getJobs) read.resolve(result);
+      else if (result.lastEntry ?? result.getEntry ?? result.getGroup ?? result.getJobs) read.resolve(result);
       else this.#batcher.push(leader, read);
     }
   }

@@ -44,8 +44,8 @@ interface Line {
   waiting: Fifo<Waiting>;
 }
 
-/** What a batch has done with a write: its response, or its failure. */
-type Tried = { waiting: Waiting } & ({ response: unknown; failure?: undefined } | { failure: Failure; isFinal: boolean });
+/** What a batch has done with a write. One that it has `left` may go alone. */
+type Tried = { waiting: Waiting } & ({ is: "answered"; response: unknown } | { is: "failed" | "left"; failure: Failure });
 
 export class SharedWrites {
   /** Each of these is in a batcher, or has a run under way. */
@@ -125,8 +125,8 @@ export class SharedWrites {
     for (const [line, { length }] of runs) {
       const run = tried.slice(at, at + length);
       at += length;
-      // No write is repeated behind a later one that is final.
-      const left = run.splice(run.map((it) => !it.failure || it.isFinal).lastIndexOf(true) + 1);
+      // A write fails if a later one of its run has a result, since repeating it would change their order.
+      const left = run.splice(run.map((it) => it.is !== "left").lastIndexOf(true) + 1);
       for (const it of run) this.#finish(it);
       if (left.length === 0) this.#sendNextOf(line);
       else void this.#sendAlone(left, sentAt).then(() => this.#sendNextOf(line));
@@ -137,29 +137,29 @@ export class SharedWrites {
     if (all.length === 0) return [];
     const node = this.nodes.nodeAt(leader);
     const batch = { writes: all.map((it) => it.write.message) };
-    const answer = await (isRepeatable ? this.callMany.repeatably(node, batch) : this.callMany.once(node, batch));
-    return all.map((waiting, at) => {
-      if (answer instanceof Failure) return { waiting, failure: answer, isFinal: answer.mayHaveHappened && !isRepeatable };
+    const answer = await (isRepeatable ? this.callMany.repeatably(node, batch) : this.callMany.withoutRepeat(node, batch));
+    return all.map((waiting, at): Tried => {
+      if (answer instanceof Failure) return { waiting, failure: answer, is: answer.mayHaveHappened && !isRepeatable ? "failed" : "left" };
       const result = answer.writes[at];
       const response = result && waiting.write.responseIn(result);
-      if (response) return { waiting, response };
+      if (response) return { waiting, is: "answered", response };
       const error = result?.failure ? errorIn(result.failure) : new WeirError("the node has left a write unanswered");
       const failure = new Failure(this.nodes.noteFailure(node, error));
-      return { waiting, failure, isFinal: !error.isTemporary || (failure.mayHaveHappened && !isRepeatable) };
+      return { waiting, failure, is: !error.isTemporary || (failure.mayHaveHappened && !isRepeatable) ? "failed" : "left" };
     });
   }
 
   #finish(tried: Tried): void {
-    if (!tried.failure?.error.isTemporary) this.#answeredAt = performance.now();
-    if (tried.failure) tried.waiting.reject(this.nodes.lastError(tried.failure));
-    else tried.waiting.resolve(tried.response);
+    if (tried.is === "answered" || !tried.failure.error.isTemporary) this.#answeredAt = performance.now();
+    if (tried.is === "answered") tried.waiting.resolve(tried.response);
+    else tried.waiting.reject(this.nodes.lastError(tried.failure));
   }
 
   async #sendAlone(left: Tried[], sentAt: number): Promise<void> {
-    for (const { waiting, failure } of left) {
+    for (const { waiting, failure } of left.filter((it) => it.is !== "answered")) {
       const { attempt, repeatable, stream } = waiting.write;
       try {
-        waiting.resolve(await this.nodes.callAgain(attempt, repeatable, stream, { failure: failure as Failure, sentAt, since: waiting.since }));
+        waiting.resolve(await this.nodes.callAgain(attempt, repeatable, stream, { failure, sentAt, since: waiting.since }));
         this.#answeredAt = performance.now();
       } catch (error) {
         waiting.reject(error);

@@ -4,6 +4,7 @@ import { idOf, refuseUnknown, whole } from "./entry";
 import type { IssueTokenResponse__Output } from "./generated/weir/v1/IssueTokenResponse";
 import type { ListStreamsResponse__Output } from "./generated/weir/v1/ListStreamsResponse";
 import type { Nodes } from "./nodes";
+import { pages } from "./pages";
 
 /** A stream in the list of streams. */
 export interface StreamStatus {
@@ -25,13 +26,10 @@ export interface TokenOptions {
 }
 
 export async function* listStreams(nodes: Nodes, prefix: string): AsyncGenerator<StreamStatus> {
-  let pageToken: Buffer = Buffer.alloc(0);
-  do {
-    const request = { prefix, pageToken };
-    const page = await nodes.call<ListStreamsResponse__Output>((node, ...rest) => node.streams.listStreams(request, ...rest), true);
+  const call = (pageToken: Buffer) => nodes.call<ListStreamsResponse__Output>((node, ...rest) => node.streams.listStreams({ prefix, pageToken }, ...rest), true);
+  for await (const page of pages(call)) {
     for (const it of page.streams) yield { name: it.stream || it.streamBytes.toString(), length: Number(it.length), lastId: idOf(it.lastId) };
-    pageToken = page.nextPageToken;
-  } while (pageToken.length > 0);
+  }
 }
 
 export async function expireStream(nodes: Nodes, stream: string, ttlMs: number): Promise<void> {

@@ -7,7 +7,7 @@ import { InvalidPayload } from "./errors";
 import { Group, INTERNALS } from "./group";
 import type { Job } from "./job";
 import { decode, encode, fieldOf } from "./payload";
-import { type FieldFilter, type FollowOptions, fieldText, type RangeOptions } from "./reading";
+import { type FieldFilter, type FollowOptions, fieldText, type RangeOptions, type StoredAs } from "./reading";
 import type { Schema } from "./schema";
 
 export type TypedEntry<T> = Entry & { readonly data: T };
@@ -57,6 +57,11 @@ export class Stream<Input, Output = Input> {
     return entry && this.#typed(entry);
   }
 
+  async get(id: string): Promise<TypedEntry<Output> | undefined> {
+    const entry = await this.client.get(this.name, id);
+    return entry && this.#typed(entry);
+  }
+
   async *follow({ onInvalid, having, until, ...options }: FollowOptions & TypedReadOptions = {}): AsyncGenerator<TypedEntry<Output>> {
     const fields = { having: this.#fieldText("having", having), until: this.#fieldText("until", until) };
     yield* this.#typedAll(this.client.follow(this.name, { ...options, ...fields }), onInvalid);
@@ -67,11 +72,14 @@ export class Stream<Input, Output = Input> {
   }
 
   group(name: string): Group<TypedJob<Output>> {
-    return new Group({ ...this.client.group(this.name, name)[INTERNALS], convert: (job) => this.#typed(job) }, this.name, name);
+    const typed = { convert: (job: Job) => this.#typed(job), dataOf: (entry: Entry) => decode(this.schema, entry), storedAs: this.#storedAs };
+    return new Group({ ...this.client.group(this.name, name)[INTERNALS], ...typed }, this.name, name);
   }
 
+  readonly #storedAs: StoredAs = (name, value) => fieldOf(this.schema, name, value);
+
   #fieldText(option: string, field: FieldFilter = ""): string {
-    return fieldText(option, field, (name, value) => fieldOf(this.schema, name, value));
+    return fieldText(option, field, this.#storedAs);
   }
 
   async *#typedAll(entries: AsyncIterable<Entry>, onInvalid: TypedReadOptions["onInvalid"]): AsyncGenerator<TypedEntry<Output>> {

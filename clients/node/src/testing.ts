@@ -11,6 +11,7 @@ import type { Settlement } from "./generated/weir/v1/Settlement";
 import { type Group, handle, INTERNALS } from "./group";
 import { delayed, type Handler, isFailure, Job, settlementOf } from "./job";
 import { acknowledgement } from "./job-state";
+import { storedJson } from "./json";
 import { fieldsOf } from "./payload";
 import type { TypedJob } from "./stream";
 import { warnOnConsole } from "./worker";
@@ -50,10 +51,10 @@ export async function temporaryServer(test?: { after(hook: () => Promise<void>):
   return { client, grpc, resp, http, stop };
 }
 
-/** A job for a handler, without a server. */
-export function makeJob<T extends object>(data: T, { id = "1-0", deliveries = 1 } = {}): TypedJob<T> {
+/** A job for a handler, without a server. What it saves stays in `job.saved`. */
+export function makeJob<T extends object>(data: T, { id = "1-0", deliveries = 1, saved = undefined as unknown } = {}): TypedJob<T> {
   const fields = Object.entries(fieldsOf(data)).map(([name, value]) => ({ name: Buffer.from(name), value }));
-  const delivery = { entry: { id: idMessage(id), fields }, deliveries: String(deliveries) } as Delivery__Output;
+  const delivery = { entry: { id: idMessage(id), fields }, deliveries: String(deliveries), saved: saved === undefined ? undefined : storedJson(saved) } as Delivery__Output;
   return Object.assign(new Job(delivery, new AbortController()), { data });
 }
 
@@ -68,7 +69,10 @@ export async function workUntilEmpty<J extends Job>(group: Group<J>, handler: Ha
     const fetched = await nodes.call<FetchResponse__Output>((node, ...rest) => node.groups.fetch(names, ...rest), true);
     const [delivery] = fetched.deliveries;
     if (!delivery) return count;
-    const job = new Job(delivery, new AbortController());
+    const settle = async (settlement: Settlement) => {
+      await nodes.call((node, ...rest) => node.groups.settle({ ...names, settlements: [{ token: delivery.token, ...settlement }] }, ...rest), true);
+    };
+    const job = new Job(delivery, new AbortController(), (saved) => settle({ action: "SAVE", saved }));
     let outcome: Settlement;
     try {
       outcome = acknowledgement(job.id, await handle(group, handler, job), fetched.retryRules, warnOnConsole);
@@ -76,7 +80,6 @@ export async function workUntilEmpty<J extends Job>(group: Group<J>, handler: Ha
       if (isFailure(error)) throw error;
       outcome = delayed(settlementOf(error), job.deliveries, fetched.retryRules);
     }
-    const settlements = [{ token: delivery.token, ...outcome }];
-    await nodes.call((node, ...rest) => node.groups.settle({ ...names, settlements }, ...rest), true);
+    await settle(outcome);
   }
 }

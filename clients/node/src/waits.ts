@@ -1,18 +1,21 @@
-// The waits of a client for the ends of jobs. A node reports each end. In case it doesn't, one loop for each group reads the jobs'
+// The waits of a client for the ends and changes of jobs. A node reports each. In case it doesn't, one loop for each group reads the jobs'
 // states, up to a thousand in a call.
 //
 // The older an unwatched wait is, the more rarely its job is read. Its interval is a power of two, and it is due at the multiples of that
 // interval, so waits that began at different times still share their calls.
 
+import { onAbort } from "./abort";
 import { Alarm, TIMER_MS_MAX } from "./alarm";
-import { idOf, jobIdMessage, refuseUnknown, whole } from "./entry";
+import { checkedOptions, refuseUnknown, whole } from "./entry";
 import { NoOutcome, WaitTimeout, WeirError } from "./errors";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { GetJobsResponse__Output } from "./generated/weir/v1/GetJobsResponse";
 import type { Job__Output } from "./generated/weir/v1/Job";
+import { type JobName, type NameFields, nameFields, shown } from "./job-name";
 import { JobState } from "./job-state";
 import type { JobWatches } from "./job-watches";
 import type { Nodes } from "./nodes";
+import type { SharedReads } from "./shared-reads";
 import type { Names } from "./worker";
 
 const IDS_MAX = 1000;
@@ -25,7 +28,10 @@ const READ_AGAIN_MS = 5000;
 /** The least time that a wait allows for reading its job, so that even a wait with a timeout of 0 finds a job that has ended. */
 const FIRST_READ_MS = 1000;
 
-const OPEN = new Set(["JOB_STATE_WAITING", "JOB_STATE_RUNNING", "JOB_STATE_RETRYING", "JOB_STATE_PARKED"]);
+/** The least time between two reads of a job that no node can report yet. */
+const READ_PAUSE_MS_MIN = 50;
+
+const CLOSED = new Set(["JOB_STATE_DONE", "JOB_STATE_DEAD", "JOB_STATE_CANCELLED", "JOB_STATE_UNKNOWN"]);
 
 export interface WaitOptions {
   /** By default there is no limit. */
@@ -35,10 +41,10 @@ export interface WaitOptions {
 }
 
 interface Wait {
-  id: EntryId__Output;
-  beganAt: number;
-  timeoutMs: number;
+  of: Waiting;
   isOver: boolean;
+  /** Ends whatever works for it. */
+  leave?: () => void;
   /** When its job is read next. */
   dueAt?: number;
   /** Set while a node watches the job. */
@@ -50,6 +56,7 @@ interface Wait {
 
 interface Sources {
   nodes: Nodes;
+  reads: SharedReads;
   watches: JobWatches;
 }
 
@@ -62,28 +69,95 @@ export async function readJobs(nodes: Nodes, names: Names, ids: EntryId__Output[
   return jobs as [Job__Output, ...Job__Output[]];
 }
 
-export async function waitFor(sources: Sources, names: Names, id: string, { timeoutMs, signal, ...rest }: WaitOptions): Promise<JobState> {
-  refuseUnknown(rest);
-  signal?.throwIfAborted();
-  const limitMs = timeoutMs === undefined ? Infinity : whole("timeoutMs", timeoutMs);
-  const wait: Wait = { id: jobIdMessage(id), beganAt: performance.now(), timeoutMs: limitMs, isOver: false, watchAgainAt: 0, resolve() {}, reject() {} };
-  const outcome = new Promise<JobState>((resolve, reject) => Object.assign(wait, { resolve, reject }));
-  const timer = limitMs > TIMER_MS_MAX ? undefined : setTimeout(() => timeOut(wait), Math.max(limitMs, FIRST_READ_MS));
-  const abort = () => wait.reject(signal?.reason);
-  signal?.addEventListener("abort", abort);
-  const waits = waitsOf(sources, names);
-  waits.add(wait);
-  try {
-    return await outcome;
-  } finally {
-    waits.remove(wait);
-    clearTimeout(timer);
-    signal?.removeEventListener("abort", abort);
-  }
+export async function readJob({ nodes, reads }: Sources, names: Names, { id, request }: NameFields, needsVersion = false): Promise<Job__Output> {
+  const getJobs = { ...names, ids: id ? [id] : [], request };
+  const shared = (await reads.read(names.stream, { getJobs }))?.getJobs?.jobs[0];
+  if (shared && !(needsVersion && shared.version === "0" && !CLOSED.has(shared.state))) return shared;
+  const attempt = nodes.inNewestFormat<GetJobsResponse__Output>((node, ...rest) => node.groups.getJobs(getJobs, ...rest), needsVersion || !id);
+  return (await nodes.call(attempt, true, names.stream)).jobs[0] as Job__Output;
 }
 
-function timeOut(wait: Wait): void {
-  wait.reject(new WaitTimeout(idOf(wait.id), wait.timeoutMs));
+/** A wait for a job's end, or the waits of a watch for its changes. */
+export class Waiting {
+  /** A request gives way to the job's id once that is known, since the stream may forget the request. */
+  #job: NameFields;
+  readonly #signal: AbortSignal | undefined;
+  readonly beganAt = performance.now();
+  readonly timeoutMs: number;
+
+  /** Only a watch has a `seenVersion`, and ends each of its waits at another. It begins with "0", which no job has. */
+  constructor(private readonly sources: Sources, private readonly names: Names, job: JobName, options: WaitOptions, public seenVersion?: string) {
+    const { timeoutMs, signal, ...rest } = checkedOptions(options, "{ timeoutMs: 30_000 }");
+    refuseUnknown(rest);
+    this.#job = nameFields(job);
+    this.#signal = signal;
+    this.timeoutMs = timeoutMs === undefined ? Infinity : whole("timeoutMs", timeoutMs);
+  }
+
+  async next(): Promise<JobState> {
+    const signal = this.#signal;
+    signal?.throwIfAborted();
+    const wait: Wait = { of: this, isOver: false, watchAgainAt: 0, resolve() {}, reject() {} };
+    const outcome = new Promise<JobState>((resolve, reject) => Object.assign(wait, { resolve, reject }));
+    const leftMs = this.beganAt + Math.max(this.timeoutMs, FIRST_READ_MS) - performance.now();
+    const timer = leftMs > TIMER_MS_MAX ? undefined : setTimeout(() => wait.reject(this.#timeoutError()), Math.max(leftMs, 0));
+    const ignoreSignal = signal && onAbort(signal, () => wait.reject(signal.reason));
+    this.#begin(wait).catch(wait.reject);
+    try {
+      return await outcome;
+    } finally {
+      wait.isOver = true;
+      wait.leave?.();
+      clearTimeout(timer);
+      ignoreSignal?.();
+    }
+  }
+
+  get id(): EntryId__Output | undefined {
+    return this.#job.id;
+  }
+
+  /** Reads the job until a node can be asked to report it. That needs its id, and for a watch a version. */
+  async #begin(wait: Wait): Promise<void> {
+    while (!this.id || this.seenVersion === "0") {
+      const job = await readJob(this.sources, this.names, this.#job, this.seenVersion !== undefined).catch((error) => {
+        if (!(error instanceof WeirError && error.isTemporary)) throw error;
+      });
+      if (wait.isOver) return;
+      const state = job && this.stateIn(job);
+      if (state) return wait.resolve(state);
+      if (job?.id) break;
+      const pauseMs = Math.min(Math.max(Number(job?.dueInMs ?? 0), READ_PAUSE_MS_MIN), READ_AGAIN_MS);
+      await new Promise((resume) => {
+        const timer = setTimeout(resume, pauseMs);
+        wait.leave = () => clearTimeout(timer);
+      });
+    }
+    const waits = waitsOf(this.sources, this.names);
+    wait.leave = () => waits.remove(wait);
+    waits.add(wait);
+  }
+
+  /** Undefined if the wait goes on. Throws if its time is over, or no outcome can come. */
+  stateIn(job: Job__Output): JobState | undefined {
+    if (job.id) this.#job = { id: job.id };
+    if (job.keepsOutcomes && !CLOSED.has(job.state)) {
+      if (this.seenVersion !== undefined && this.seenVersion !== job.version) {
+        this.seenVersion = job.version;
+        return new JobState(job);
+      }
+      if (performance.now() - this.beganAt >= this.timeoutMs) throw this.#timeoutError();
+      return undefined;
+    }
+    const state = new JobState(job);
+    if (state.hasEnded) return state;
+    if (job.keepsOutcomes) throw new NoOutcome(`the group doesn't have job ${shown(this.#job)}, and has no outcome of it`);
+    throw new NoOutcome("the group keeps no outcomes; declare it with `keepOutcomesMs`");
+  }
+
+  #timeoutError(): WaitTimeout {
+    return new WaitTimeout(shown(this.#job), this.timeoutMs);
+  }
 }
 
 function waitsOf({ nodes, watches }: Sources, names: Names): Waits {
@@ -113,7 +187,6 @@ class Waits {
   }
 
   remove(wait: Wait): void {
-    wait.isOver = true;
     wait.withdraw?.();
     this.#unschedule(wait);
     if (--this.#count > 0) return;
@@ -147,7 +220,7 @@ class Waits {
   /** Removes from `due` the waits that it has dealt with. */
   async #readFirst(due: Wait[]): Promise<void> {
     try {
-      const jobs = await readJobs(this.nodes, this.names, due.slice(0, IDS_MAX).map((wait) => wait.id));
+      const jobs = await readJobs(this.nodes, this.names, due.slice(0, IDS_MAX).map((wait) => wait.of.id as EntryId__Output));
       for (const [at, wait] of due.splice(0, jobs.length).entries()) this.#note(wait, jobs[at] as Job__Output);
     } catch (error) {
       for (const wait of due.splice(0)) {
@@ -158,29 +231,30 @@ class Waits {
   }
 
   #note(wait: Wait, job: Job__Output): void {
-    if (job.keepsOutcomes && OPEN.has(job.state)) {
-      if (performance.now() - wait.beganAt >= wait.timeoutMs) timeOut(wait);
-      else this.#readLater(wait);
-      return;
+    // A read that was under way must not change a watch that has gone on to its next wait.
+    if (wait.isOver) return;
+    try {
+      const state = wait.of.stateIn(job);
+      if (!state) return this.#readLater(wait);
+      wait.isOver = true;
+      wait.resolve(state);
+    } catch (error) {
+      wait.reject(error);
     }
-    const state = new JobState(job);
-    if (state.hasEnded) wait.resolve(state);
-    else if (job.keepsOutcomes) wait.reject(new NoOutcome(`the group doesn't have job ${state.id}, and has no outcome of it`));
-    else wait.reject(new NoOutcome("the group keeps no outcomes; declare it with `keepOutcomesMs`"));
   }
 
   #readLater(wait: Wait): void {
     if (wait.isOver) return;
     const now = performance.now();
     if (!wait.withdraw && now >= wait.watchAgainAt) this.#watch(wait);
-    const wantedMs = Math.min(Math.max((now - wait.beganAt) / 8, INTERVAL_MS_MIN), INTERVAL_MS_MAX);
+    const wantedMs = Math.min(Math.max((now - wait.of.beganAt) / 8, INTERVAL_MS_MIN), INTERVAL_MS_MAX);
     // A shorter timeout is noticed only by a read, so such a wait is polled as well.
-    const intervalMs = wait.withdraw && wait.timeoutMs >= FIRST_READ_MS ? READ_AGAIN_MS : 2 ** Math.ceil(Math.log2(wantedMs));
+    const intervalMs = wait.withdraw && wait.of.timeoutMs >= FIRST_READ_MS ? READ_AGAIN_MS : 2 ** Math.ceil(Math.log2(wantedMs));
     this.#readAt(wait, (Math.floor(now / intervalMs) + 1) * intervalMs);
   }
 
   #watch(wait: Wait): void {
-    wait.withdraw = this.watches.watch(this.names, wait.id, (job) => {
+    wait.withdraw = this.watches.watch(this.names, wait.of, (job) => {
       wait.withdraw = undefined;
       wait.watchAgainAt = performance.now() + READ_AGAIN_MS;
       if (job) this.#note(wait, job);

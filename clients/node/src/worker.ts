@@ -7,10 +7,11 @@
 import { hostname } from "node:os";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { status } from "@grpc/grpc-js";
+import { onAbort } from "./abort";
 import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { ConsumeCall } from "./consume-call";
 import { idMessage, idOf, refuseUnknown, whole } from "./entry";
-import { WeirError } from "./errors";
+import { formatTooOld, WeirError } from "./errors";
 import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeResponse";
 import type { Leader__Output } from "./generated/weir/v1/Leader";
 import type { Settlement } from "./generated/weir/v1/Settlement";
@@ -104,8 +105,7 @@ export class Worker {
   async run(): Promise<void> {
     const { signal, timeoutMs } = this.#options;
     if (signal?.aborted) return;
-    signal?.addEventListener("abort", this.#stop);
-    const stopListening = signal ? () => signal.removeEventListener("abort", this.#stop) : stopAtSignals(this.#stop);
+    const stopListening = signal ? onAbort(signal, this.#stop) : stopAtSignals(this.#stop);
     const received = () => {
       this.#isReceiving = false;
       this.#wake();
@@ -197,7 +197,7 @@ export class Worker {
     this.#call?.stop();
   }
 
-  #accept({ deliveries, ackWaitMs: stated, retryRules: rules, revokedTokens }: ConsumeResponse__Output): void {
+  #accept({ deliveries, ackWaitMs: stated, retryRules: rules, revokedTokens, savedBytesMax }: ConsumeResponse__Output): void {
     const now = performance.now();
     if (revokedTokens.length > 0) this.#runs.revoke(new Set(revokedTokens), now);
     const ackWaitMs = Number(stated) || Infinity;
@@ -207,14 +207,20 @@ export class Worker {
     const taken: Run[] = [];
     for (const message of deliveries) {
       const lost = new AbortController();
-      const job = new Job(message, lost);
+      const job = new Job(message, lost, (value) => this.#save(run, value, savedBytesMax > 0));
       const { token } = message;
       const delivery = { token, count: job.deliveries, rules, extendEveryMs, extendAt, ackWaitMs, extendedAt: now, wasLate: false, wasRefused: false };
-      const run = { job, delivery, ticksCount: undefined, lost, isLost: false };
+      const run: Run = { job, delivery, ticksCount: undefined, lost, isLost: false, savesCount: 0 };
       if (this.#runs.take(run)) taken.push(run);
     }
     this.#starting = this.#starting.then(() => this.#start(taken));
     this.#wake();
+  }
+
+  #save(run: Run, value: Buffer, canSave: boolean): Promise<void> {
+    if (!canSave) throw formatTooOld();
+    this.#wake();
+    return this.#runs.save(run, value);
   }
 
   async #start(runs: Run[]): Promise<void> {

@@ -42,6 +42,20 @@ test("a wait fails if its time is over, or no outcome can come", async (t) => {
   assert.throws(() => state.result, new JobFailed(`job ${id} is cancelled: withdrawn`));
 });
 
+test("waits share one listener of their signal, and end clearly when the client closes", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare({ keepOutcomesMs: HOUR_MS });
+  const id = await client.append("jobs", { n: 1 });
+  const stop = new AbortController();
+  const listenersCount = () => require("node:events").getEventListeners(stop.signal, "abort").length;
+  const waits = Array.from({ length: 20 }, () => assert.rejects(group.wait(id, { signal: stop.signal }), { name: "AbortError" }));
+  assert.equal(listenersCount(), 1);
+  stop.abort();
+  await Promise.all(waits);
+  assert.equal(listenersCount(), 0);
+  await Promise.all([assert.rejects(group.wait(id), /the client is closed/), client.close()]);
+});
+
 test("each job of a batch gets its result, however large they are together", async (t) => {
   const { client } = await temporaryServer(t);
   const group = await client.group("jobs", "g").declare({ keepOutcomesMs: HOUR_MS });

@@ -45,8 +45,8 @@ impl<Q, A> Default for CallQueues<Q, A> {
 }
 
 impl<Q, A> CallQueues<Q, A> {
-    /// Calls `start` with a new queue if the node has no open call. Fails if the call ends first, with the step that would
-    /// follow a write.
+    /// Calls `start` with a new queue if the node has no open call. If the call ends before the answer, the error says
+    /// whether the question may have taken effect.
     pub(crate) async fn ask(
         &self,
         node_index: usize,

@@ -87,6 +87,8 @@ pub(crate) struct Inner {
     builder: Builder,
     /// Runs the connections.
     pub(crate) runtime: Handle,
+    /// Periodic reads count their intervals from here, so that they coincide.
+    pub(crate) created_at: Instant,
 }
 
 struct Nodes {
@@ -208,6 +210,7 @@ impl Builder {
             timeout,
             format: AtomicU32::new(0),
             gates: Gates::default(),
+            created_at: Instant::now(),
             asking_for_format: tokio::sync::Mutex::default(),
             wait_queues: WaitQueues::default(),
             shared_reads: SharedReads::default(),

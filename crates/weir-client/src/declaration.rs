@@ -124,6 +124,16 @@ impl Declaration {
         self.with_job_option("keep_outcomes_ms", |it| it.keep_outcomes_ms = ms(time))
     }
 
+    /// Cancels a job that no worker has begun within this time after the time in its id.
+    pub fn start_within(self, time: Duration) -> Self {
+        self.with("start_within_ms", |it| it.start_within_ms = Some(ms(time)))
+    }
+
+    /// With [`Declaration::order_by`], sets whether a waiting job is cancelled once its key has a newer one.
+    pub fn newest_wins(self, is_on: bool) -> Self {
+        self.with("newest_wins", |it| it.newest_wins = Some(is_on))
+    }
+
     /// Removes finished entries this long after their append, by the stream's retention. If the stream keeps entries for
     /// longer, it goes on doing so, and the declaration has a warning.
     pub fn keep_finished(self, age: Duration) -> Self {

@@ -10,8 +10,9 @@ use weir_proto::v1::{self, Action};
 
 use crate::consumer::{Lease, Outbox};
 use crate::policy::ms;
+use crate::saved_value::Save;
 use crate::warning::warn;
-use crate::{Detail, Entry, EntryId, Error, JobResult, Lost, limits};
+use crate::{Detail, Entry, EntryId, Error, JobResult, Lost, SavedValue, limits};
 
 /// One delivery of an entry. Dropping it unsettled is [`Verdict::Retry`].
 #[derive(Debug)]
@@ -96,7 +97,14 @@ pub(crate) struct Settlement {
     pub(crate) lease: Option<Lease>,
     /// Whether this settlement was already sent on a call that failed.
     pub(crate) is_repeated: bool,
-    result: oneshot::Sender<Result<Settled, Error>>,
+    caller: Caller,
+}
+
+/// Who waits for the result of a settlement.
+#[derive(Debug)]
+enum Caller {
+    Settling(oneshot::Sender<Result<Settled, Error>>),
+    Saving(Save),
 }
 
 /// A handler that returns `Ok(())` acknowledges its entry.
@@ -136,6 +144,11 @@ impl Delivery {
     /// The signal that the entry is no longer this consumer's, as after a cancellation.
     pub fn lost(&self) -> Lost {
         self.receipt.lost.clone()
+    }
+
+    /// The value that earlier deliveries have saved, and the way to save a new one.
+    pub fn saved_value(&self) -> SavedValue {
+        SavedValue(self.lost())
     }
 
     /// The time to settle or extend the delivery; `None` is no limit.
@@ -209,7 +222,7 @@ impl Receipt {
             frees,
             lease: None,
             is_repeated: false,
-            result,
+            caller: Caller::Settling(result),
         });
         Settling(receiver)
     }
@@ -224,10 +237,28 @@ impl Drop for Receipt {
 }
 
 impl Settlement {
-    /// Passes a node's result to whoever waits for it.
-    pub(crate) fn answer(self, result: i32) {
+    pub(crate) fn of_save(save: Save, token: String, number: u64) -> Self {
+        let message = v1::Settlement {
+            token,
+            action: Action::Save.into(),
+            saved: Some(save.value.clone()),
+            save_number: Some(number),
+            ..v1::Settlement::default()
+        };
+        Self {
+            id: save.id,
+            message,
+            frees: None,
+            lease: None,
+            is_repeated: false,
+            caller: Caller::Saving(save),
+        }
+    }
+
+    /// Passes a node's result to whoever waits for it. Returns a save whose token was refused, with that token.
+    pub(crate) fn answer(self, result: i32) -> Option<(Save, String)> {
         let result = match v1::SettleResult::try_from(result) {
-            Ok(v1::SettleResult::Settled) => Ok(Settled::Done),
+            Ok(v1::SettleResult::Settled | v1::SettleResult::NotSaved) => Ok(Settled::Done),
             Ok(v1::SettleResult::Parked) => Ok(Settled::Parked),
             Ok(v1::SettleResult::NotYours) if self.is_repeated && self.frees.is_some() => Err(
                 Error::Unknown(Detail::new("a node failed, and may have used the token before")),
@@ -235,7 +266,14 @@ impl Settlement {
             Ok(v1::SettleResult::NotYours) => Ok(Settled::NotYours),
             _ => Err(Error::Unexpected(Detail::new(format!("{result} is no known result")))),
         };
-        drop(self.result.send(result));
+        match (self.caller, result) {
+            (Caller::Saving(save), Ok(Settled::NotYours)) => {
+                return Some((save, self.message.token));
+            }
+            (Caller::Saving(save), result) => drop(save.answer.send(result.map(drop))),
+            (Caller::Settling(caller), result) => drop(caller.send(result)),
+        }
+        None
     }
 }
 

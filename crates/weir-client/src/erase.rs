@@ -7,52 +7,48 @@ pub use weir_proto::v1::{NodeVacuum, VacuumResponse as VacuumProgress, VacuumSta
 
 use crate::call::method;
 use crate::format;
-use crate::{Client, Detail, EntryId, Error, IntoBytes};
+use crate::selection::empty_condition;
+use crate::{Client, Detail, EntryId, Error, IntoBytes, Selection};
 
 /// What [`Client::erase`] removes from one stream. It needs ids, or at least one other condition.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use]
 pub struct Erasure {
     request: v1::EraseRequest,
-    /// A condition that is empty by a slip would leave a wider selection than was meant.
-    has_empty_condition: bool,
+    ids: Option<Vec<EntryId>>,
+    selection: Selection,
 }
 
 impl Erasure {
     /// Selects nothing yet.
     pub fn of(stream: impl IntoBytes) -> Self {
-        Self {
-            request: v1::EraseRequest { stream_bytes: stream.into_bytes(), ..Default::default() },
-            has_empty_condition: false,
-        }
+        let request = v1::EraseRequest { stream_bytes: stream.into_bytes(), ..Default::default() };
+        Self { request, ids: None, selection: Selection::default() }
     }
 
     /// Selects these entries, up to 10,000.
-    pub fn ids(mut self, ids: impl IntoIterator<Item = EntryId>) -> Self {
-        self.request.ids = ids.into_iter().map(Into::into).collect();
-        self.has_empty_condition |= self.request.ids.is_empty();
-        self
+    pub fn ids(self, ids: impl IntoIterator<Item = EntryId>) -> Self {
+        Self { ids: Some(ids.into_iter().collect()), ..self }
     }
 
-    /// Selects only entries in this range. [`EntryId::MIN`] and [`EntryId::MAX`] set no condition.
-    pub fn within(mut self, ids: RangeInclusive<EntryId>) -> Self {
-        self.request.after = ids.start().previous().map(Into::into);
-        self.request.end = Some(*ids.end()).filter(|end| *end != EntryId::MAX).map(Into::into);
-        self
+    /// Replaces all conditions. The selection can't have a state, since that differs from group to group.
+    pub fn selection(self, selection: Selection) -> Self {
+        Self { selection, ..self }
     }
 
-    /// Selects only entries that contain this text, or that have the field `NAME=VALUE`.
-    pub fn containing(mut self, text: impl Into<String>) -> Self {
-        self.request.filter = text.into();
-        self.has_empty_condition |= self.request.filter.is_empty();
-        self
+    /// As [`Selection::within`].
+    pub fn within(self, ids: RangeInclusive<EntryId>) -> Self {
+        Self { selection: self.selection.within(ids), ..self }
     }
 
-    /// Selects only entries with exactly the field `NAME=VALUE`, or with any field `NAME`.
-    pub fn having(mut self, field: impl Into<String>) -> Self {
-        self.request.having = field.into();
-        self.has_empty_condition |= self.request.having.is_empty();
-        self
+    /// As [`Selection::containing`].
+    pub fn containing(self, text: impl Into<String>) -> Self {
+        Self { selection: self.selection.containing(text), ..self }
+    }
+
+    /// As [`Selection::having`].
+    pub fn having(self, field: impl Into<String>) -> Self {
+        Self { selection: self.selection.having(field), ..self }
     }
 
     /// Also removes all results whose entries are gone, whoever they belong to.
@@ -65,6 +61,18 @@ impl Erasure {
     pub fn dry_run(mut self, is_dry_run: bool) -> Self {
         self.request.dry_run = is_dry_run;
         self
+    }
+
+    fn checked(self) -> Result<v1::EraseRequest, Error> {
+        let v1::Selection { after, end, filter, having, state } = self.selection.checked()?;
+        if self.ids.as_ref().is_some_and(Vec::is_empty) {
+            return Err(empty_condition());
+        }
+        if !state.is_empty() {
+            return Err(Error::Invalid(Detail::new("an erasure can't select by a state")));
+        }
+        let ids = self.ids.into_iter().flatten().map(Into::into).collect();
+        Ok(v1::EraseRequest { ids, after, end, filter, having, ..self.request })
     }
 }
 
@@ -92,12 +100,7 @@ impl Client {
     ///
     /// The selection or one of its conditions is empty, the stream doesn't exist, or a call fails. Some entries may then be erased; repeat the erasure.
     pub async fn erase(&self, erasure: Erasure) -> Result<Erased, Error> {
-        let Erasure { mut request, has_empty_condition } = erasure;
-        if has_empty_condition {
-            return Err(Error::Invalid(Detail::new(
-                "an empty list of ids, text or field would match every entry",
-            )));
-        }
+        let mut request = erasure.checked()?;
         self.require_format(format::NEWEST).await?;
         let mut erased = Erased::default();
         loop {

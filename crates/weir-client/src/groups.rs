@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::{self, BoxStream};
+use futures::stream::BoxStream;
 use weir_proto::v1;
 use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
-use crate::error::{Detail, Effect};
+use crate::error::Effect;
 use crate::format;
 use crate::policy::ms;
 use crate::shared_reads::{Read, ReadResult};
@@ -79,15 +79,6 @@ pub struct PendingEntry {
     pub deliveries: u64,
     /// The last reason with which the entry was given back.
     pub reason: Option<String>,
-}
-
-/// The result of a redrive, which makes dead letters pending again, or of one of its steps.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Redriven {
-    /// The number of dead letters that were given back to their group.
-    pub redriven: u64,
-    /// Dead letters that stay, because their entries no longer exist.
-    pub kept: u64,
 }
 
 impl Client {
@@ -294,75 +285,12 @@ impl ConsumerGroup {
         Ok(self.client.unary(Effect::Write, message, method!(groups, requeue)).await?.freed)
     }
 
-    /// Makes dead letters pending again, by their own ids or by those of their jobs. `add_missing` appends
-    /// entries anew that no longer exist; the stream's other groups skip those.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::NotFound`] if an id names no dead letter of the group. [`Error::Refused`] with the reason `LETTERS_KEPT`
-    /// if some dead letters stay; the others were redriven. Many ids take several requests, and those before an error
-    /// have taken effect.
-    pub async fn redrive(&self, ids: &[EntryId], add_missing: bool) -> Result<Redriven, Error> {
-        let mut sum = Redriven::default();
-        for ids in ids.chunks(limits::REDRIVE_IDS) {
-            let ids = ids.iter().copied().map(Into::into).collect();
-            sum += self.redrive_step(about!(self, RedriveRequest { ids, add_missing })).await?.0;
-        }
-        sum.check_complete(add_missing).map(|()| sum)
-    }
-
-    /// [`ConsumerGroup::redrive`] for all dead letters that the group has now. Each item is one step,
-    /// which runs when the item is requested. If some dead letters stay, an error follows the last step.
-    pub fn redrive_all(&self, add_missing: bool) -> BoxStream<'static, Result<Redriven, Error>> {
-        let start = (self.clone(), Some(Bytes::new()), Redriven::default());
-        let steps = stream::try_unfold(start, move |(group, page_token, mut sum)| async move {
-            let Some(page_token) = page_token else {
-                return sum.check_complete(add_missing).map(|()| None);
-            };
-            let all = true;
-            let (step, next) = group
-                .redrive_step(about!(group, RedriveRequest { all, add_missing, page_token }))
-                .await?;
-            sum += step;
-            Ok(Some((step, (group, Some(next).filter(|it| !it.is_empty()), sum))))
-        });
-        Box::pin(steps)
-    }
-
-    async fn redrive_step(&self, message: v1::RedriveRequest) -> Result<(Redriven, Bytes), Error> {
-        let step = self.client.unary(Effect::Write, message, method!(groups, redrive)).await?;
-        Ok((Redriven { redriven: step.redriven, kept: step.kept }, step.next_page_token))
-    }
-
     /// Returns the client after checking that the cluster's format has every option of `policy`.
     async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
-        if policy.is_some_and(|policy| policy.no_protect == Some(true)) {
+        if policy.is_some_and(Policy::needs_newest_format) {
             self.client.require_format(format::NEWEST).await?;
         }
         Ok(&self.client)
-    }
-}
-
-impl Redriven {
-    fn check_complete(self, add_missing: bool) -> Result<(), Error> {
-        let Self { redriven, kept } = self;
-        let cause = match add_missing {
-            _ if kept == 0 => return Ok(()),
-            true => {
-                "the group has no room for them, or they have no fields; try again when it has fewer waiting jobs"
-            }
-            false => "their entries no longer exist; `add_missing` appends those anew",
-        };
-        let message =
-            format!("{redriven} dead letters were redriven, but {kept} stay, because {cause}");
-        Err(Error::Refused(Detail::because("LETTERS_KEPT", message)))
-    }
-}
-
-impl std::ops::AddAssign for Redriven {
-    fn add_assign(&mut self, step: Self) {
-        self.redriven += step.redriven;
-        self.kept += step.kept;
     }
 }
 

@@ -23,6 +23,14 @@ pub enum JobResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobState {
+    /// The job's entry is not due yet, so it has no id.
+    #[non_exhaustive]
+    Scheduled {
+        /// The name for [`Client::unschedule`](crate::Client::unschedule).
+        name: String,
+        /// The time until it is due.
+        due_in: Duration,
+    },
     /// The job has not been delivered yet.
     #[non_exhaustive]
     Waiting {
@@ -30,6 +38,8 @@ pub enum JobState {
         waits_for: String,
         /// With `job`: the job of the same key that must end first.
         blocking_id: Option<EntryId>,
+        /// The value that a worker has last saved.
+        saved: Option<Bytes>,
     },
     /// A worker holds the job.
     #[non_exhaustive]
@@ -38,6 +48,8 @@ pub enum JobState {
         consumer: String,
         /// The delivery count.
         deliveries: u64,
+        /// The value that a worker has last saved.
+        saved: Option<Bytes>,
     },
     /// The job was given back, has timed out or was redriven, and will be delivered again.
     #[non_exhaustive]
@@ -50,12 +62,16 @@ pub enum JobState {
         reason: String,
         /// Whether the job has not failed, but was put off by its worker.
         is_snoozed: bool,
+        /// The value that a worker has last saved.
+        saved: Option<Bytes>,
     },
     /// The job is not delivered again by itself, as after a rejection in a group without a dead-letter stream.
     #[non_exhaustive]
     Parked {
         /// Why it was last given back.
         reason: String,
+        /// The value that a worker has last saved.
+        saved: Option<Bytes>,
     },
     /// The job was acknowledged.
     #[non_exhaustive]
@@ -72,6 +88,8 @@ pub enum JobState {
         reason: String,
         /// When it has ended.
         ended_at: Option<SystemTime>,
+        /// The value that a worker has last saved. Only [`ConsumerGroup::jobs`](crate::ConsumerGroup::jobs) reads it from the dead letter.
+        saved: Option<Bytes>,
     },
     /// The job was cancelled.
     #[non_exhaustive]
@@ -89,6 +107,7 @@ impl JobState {
     /// The word that all of Weir's interfaces use for the state, such as `waiting`.
     pub fn name(&self) -> &'static str {
         match self {
+            Self::Scheduled { .. } => "scheduled",
             Self::Waiting { .. } => "waiting",
             Self::Running { .. } => "running",
             Self::Retrying { .. } => "retrying",
@@ -97,6 +116,20 @@ impl JobState {
             Self::Dead { .. } => "dead",
             Self::Cancelled { .. } => "cancelled",
             Self::Unknown => "unknown",
+        }
+    }
+
+    /// The value that a worker has last saved with [`SavedValue::save`](crate::SavedValue::save).
+    pub fn saved(&self) -> Option<&Bytes> {
+        match self {
+            Self::Waiting { saved, .. }
+            | Self::Running { saved, .. }
+            | Self::Retrying { saved, .. }
+            | Self::Parked { saved, .. }
+            | Self::Dead { saved, .. } => saved.as_ref(),
+            Self::Scheduled { .. } | Self::Done { .. } | Self::Cancelled { .. } | Self::Unknown => {
+                None
+            }
         }
     }
 
@@ -138,20 +171,19 @@ pub(crate) fn no_outcome(message: String) -> Error {
 impl From<v1::Job> for JobState {
     fn from(job: v1::Job) -> Self {
         let state = job.state();
-        let v1::Job { waits_for, blocking_id, consumer, deliveries, reason, .. } = job;
+        let v1::Job { waits_for, blocking_id, consumer, deliveries, reason, saved, .. } = job;
+        let due_in = Duration::from_millis(job.due_in_ms);
         let ended_at = job.ended_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
         match state {
+            v1::JobState::Scheduled => Self::Scheduled { name: job.scheduled_name, due_in },
             v1::JobState::Waiting => {
-                Self::Waiting { waits_for, blocking_id: blocking_id.map(Into::into) }
+                Self::Waiting { waits_for, blocking_id: blocking_id.map(Into::into), saved }
             }
-            v1::JobState::Running => Self::Running { consumer, deliveries },
-            v1::JobState::Retrying => Self::Retrying {
-                deliveries,
-                due_in: Duration::from_millis(job.due_in_ms),
-                reason,
-                is_snoozed: job.snoozed,
-            },
-            v1::JobState::Parked => Self::Parked { reason },
+            v1::JobState::Running => Self::Running { consumer, deliveries, saved },
+            v1::JobState::Retrying => {
+                Self::Retrying { deliveries, due_in, saved, reason, is_snoozed: job.snoozed }
+            }
+            v1::JobState::Parked => Self::Parked { reason, saved },
             v1::JobState::Done if job.result_dropped => {
                 Self::Done { result: JobResult::Dropped, ended_at }
             }
@@ -159,7 +191,7 @@ impl From<v1::Job> for JobState {
                 result: job.result.map_or(JobResult::None, JobResult::Value),
                 ended_at,
             },
-            v1::JobState::Dead => Self::Dead { reason, ended_at },
+            v1::JobState::Dead => Self::Dead { reason, ended_at, saved },
             v1::JobState::Cancelled => Self::Cancelled { reason, ended_at },
             v1::JobState::Unknown | v1::JobState::Unspecified => Self::Unknown,
         }

@@ -5,12 +5,14 @@
 //! of that interval, so waits that began at different times still share their calls.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 use weir_proto::v1;
 
+use crate::groups::about;
 use crate::job_state::no_outcome;
 use crate::wait_queues::{Pace, Wait};
 use crate::{ConsumerGroup, Detail, EntryId, Error, JobState, limits};
@@ -32,28 +34,32 @@ impl ConsumerGroup {
     /// [`Error::WaitTimeout`] after `timeout`. [`Error::Refused`] with the reason
     /// `NO_OUTCOME` if the job is unknown, or the group keeps no outcomes.
     pub async fn wait(&self, id: EntryId, timeout: Duration) -> Result<JobState, Error> {
-        let began = Instant::now();
+        self.job(id).wait(timeout).await
+    }
+
+    pub(crate) async fn outcome(
+        &self,
+        id: EntryId,
+        began: Instant,
+        timeout: Duration,
+    ) -> Result<JobState, Error> {
         let read = |pace| async move {
             let (outcome, ended) = oneshot::channel();
             self.add_wait(Wait { id, began, timeout, pace, outcome });
             ended.await.map_err(|_| Error::Unavailable(Detail::new("the runtime has stopped")))?
         };
-        let ended = async {
-            loop {
-                tokio::select! {
-                    ended = read(Pace::Watched) => return ended,
-                    job = self.watch(id) => if let Some(ended) = job.and_then(|it| outcome_of(id, it)) {
-                        return ended;
-                    },
-                }
-                let polling = Duration::from_millis(limits::JOB_READ_AGAIN_MS);
-                if let Ok(ended) = tokio::time::timeout(polling, read(Pace::Polled)).await {
+        loop {
+            tokio::select! {
+                ended = read(Pace::Watched) => return ended,
+                job = self.reported(id, None) => if let Some(ended) = job.and_then(|it| outcome_of(id, it)) {
                     return ended;
-                }
+                },
             }
-        };
-        let ended = tokio::time::timeout(timeout.max(limits::JOB_FIRST_READ_TIME), ended).await;
-        ended.map_err(|_| timed_out(id, timeout))?
+            let polling = Duration::from_millis(limits::JOB_READ_AGAIN_MS);
+            if let Ok(ended) = tokio::time::timeout(polling, read(Pace::Polled)).await {
+                return ended;
+            }
+        }
     }
 
     fn add_wait(&self, wait: Wait) {
@@ -113,7 +119,7 @@ impl Task {
         due.retain(|wait| !wait.outcome.is_closed());
         while !due.is_empty() {
             let ids = due.iter().take(limits::REQUEST_ITEMS).map(|wait| wait.id.into()).collect();
-            match self.group.read_jobs(ids).await {
+            match self.group.read_jobs(about!(self.group, GetJobsRequest { ids })).await {
                 Ok(jobs) => {
                     let answered = due.drain(..jobs.len().min(due.len()));
                     answered.zip(jobs).for_each(|(wait, job)| self.note(wait, job));
@@ -152,7 +158,7 @@ impl Task {
 }
 
 /// `None` if the job is worth waiting for.
-fn outcome_of(id: EntryId, job: v1::Job) -> Option<Result<JobState, Error>> {
+pub(crate) fn outcome_of(id: impl Display, job: v1::Job) -> Option<Result<JobState, Error>> {
     let keeps_outcomes = job.keeps_outcomes;
     Some(match JobState::from(job) {
         state if state.has_ended() => Ok(state),
@@ -166,7 +172,7 @@ fn outcome_of(id: EntryId, job: v1::Job) -> Option<Result<JobState, Error>> {
     })
 }
 
-fn timed_out(id: EntryId, timeout: Duration) -> Error {
+pub(crate) fn timed_out(id: impl Display, timeout: Duration) -> Error {
     Error::WaitTimeout(Detail::because(
         "WAIT_TIMEOUT",
         format!("the job {id} has not ended within {timeout:?}"),

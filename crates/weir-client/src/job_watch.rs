@@ -1,4 +1,4 @@
-//! Asks a node to report the end of a job, by its open `WaitForJobs`.
+//! Asks a node to report the end or a change of a job, by its open `WaitForJobs`.
 
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -40,13 +40,14 @@ impl Method for WaitForJobs {
 }
 
 impl ConsumerGroup {
-    /// The job once it has ended or can get no outcome. `None` after any failure, which reading the job will explain.
-    pub(crate) async fn watch(&self, id: EntryId) -> Option<v1::Job> {
+    /// The job once it has ended, can get no outcome, or has another version than `seen_version`. `None` after any failure,
+    /// which reading the job will explain.
+    pub(crate) async fn reported(&self, id: EntryId, seen_version: Option<u64>) -> Option<v1::Job> {
         let client = &self.client;
         client.check_cluster().await.ok()?;
         let id = Some(id.into());
         let node = client.node_for(&self.stream);
-        let wait = about!(self, JobWait { id });
+        let wait = about!(self, JobWait { id, seen_version });
         match client.ask::<WaitForJobs>(&client.0.wait_calls, &node, wait).await.ok()?? {
             Outcome::Job(job) => Some(job),
             Outcome::Failure(_) => None,

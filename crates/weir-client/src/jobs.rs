@@ -7,7 +7,7 @@ use crate::error::Effect;
 use crate::groups::about;
 use crate::shared_reads::{Read, ReadResult};
 use crate::shared_writes::{Repeating, Write, WriteResult, mismatch};
-use crate::{ConsumerGroup, Detail, EntryId, Error, JobState};
+use crate::{ConsumerGroup, Detail, EntryId, Error, JobHandle, JobName, JobState, format};
 
 impl ConsumerGroup {
     /// Returns the state of a job. Unless the group keeps outcomes, a job that has ended is [`JobState::Unknown`].
@@ -16,15 +16,7 @@ impl ConsumerGroup {
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn state(&self, id: EntryId) -> Result<JobState, Error> {
-        let ids = vec![id.into()];
-        let read = Read::GetJobs(about!(self, GetJobsRequest { ids }));
-        if let Some(ReadResult::GetJobs(mut response)) =
-            self.client.read_shared(&self.stream, read).await?
-            && let Some(job) = response.jobs.pop()
-        {
-            return Ok(job.into());
-        }
-        Ok(self.read_jobs(vec![id.into()]).await?.swap_remove(0).into())
+        self.job(id).state().await
     }
 
     /// Ends a job unless it has ended, and returns the state in which it was. After [`JobState::Running`] the work may
@@ -36,11 +28,62 @@ impl ConsumerGroup {
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn cancel(&self, id: EntryId, reason: impl Into<String>) -> Result<JobState, Error> {
-        let id = Some(id.into());
+        self.job(id).cancel(reason).await
+    }
+
+    /// Reads the states of jobs. The reply may omit the last ids, but never the first.
+    pub(crate) async fn read_jobs(
+        &self,
+        message: v1::GetJobsRequest,
+    ) -> Result<Vec<v1::Job>, Error> {
+        let route = Route::LeaderOf(self.stream.clone());
+        let jobs = self
+            .client
+            .unary_on(route, Effect::Read, message, method!(groups, get_jobs))
+            .await?
+            .jobs;
+        if jobs.is_empty() {
+            return Err(Error::Unexpected(Detail::new("the reply has no job")));
+        }
+        Ok(jobs)
+    }
+}
+
+impl JobHandle {
+    /// As [`ConsumerGroup::state`]. Until its entry is due, a job is [`JobState::Scheduled`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`ConsumerGroup::state`].
+    pub async fn state(&self) -> Result<JobState, Error> {
+        self.read().await.map(JobState::from)
+    }
+
+    /// The id of the job's entry. `None` while it is scheduled, and for a request that the stream doesn't remember.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`ConsumerGroup::state`].
+    pub async fn id(&self) -> Result<Option<EntryId>, Error> {
+        match self.name {
+            JobName::Id(id) => Ok(Some(id)),
+            JobName::Request { .. } => Ok(self.read().await?.id.map(Into::into)),
+        }
+    }
+
+    /// As [`ConsumerGroup::cancel`].
+    ///
+    /// # Errors
+    ///
+    /// Also [`Error::Refused`] with the reason `STILL_SCHEDULED`. Its metadata has the `name` for
+    /// [`Client::unschedule`](crate::Client::unschedule).
+    pub async fn cancel(&self, reason: impl Into<String>) -> Result<JobState, Error> {
+        let client = &self.group.client;
+        let (id, request) = self.checked_name().await?;
         let reason = reason.into();
-        let message = about!(self, CancelJobRequest { id, reason });
+        let message = about!(self.group, CancelJobRequest { id, request, reason });
         let first = Write::CancelJob(message.clone());
-        let unknown = match self.client.write_shared(first, Repeating::IfUnsent).await {
+        let unknown = match client.write_shared(first, Repeating::IfUnsent).await {
             Ok(WriteResult::CancelJob(job)) => return Ok(job.into()),
             Ok(_) => return Err(mismatch()),
             Err(unknown @ Error::Unknown(_)) => unknown,
@@ -48,26 +91,28 @@ impl ConsumerGroup {
         };
         // A group without outcomes forgets a job that the first attempt has cancelled, and that job may be running.
         let repeated =
-            self.client.idempotent(message, method!(groups, cancel_job)).await.map(JobState::from);
+            client.idempotent(message, method!(groups, cancel_job)).await.map(JobState::from);
         repeated.ok().filter(|state| *state != JobState::Unknown).ok_or(unknown)
     }
 
-    /// Reads the states of jobs. The reply may omit the last ids, but never the first.
-    pub(crate) async fn read_jobs(&self, ids: Vec<v1::EntryId>) -> Result<Vec<v1::Job>, Error> {
-        let message = about!(self, GetJobsRequest { ids });
-        let jobs = self
-            .client
-            .unary_on(
-                Route::LeaderOf(self.stream.clone()),
-                Effect::Read,
-                message,
-                method!(groups, get_jobs),
-            )
-            .await?
-            .jobs;
-        if jobs.is_empty() {
-            return Err(Error::Unexpected(Detail::new("the reply has no job")));
+    pub(crate) async fn read(&self) -> Result<v1::Job, Error> {
+        let group = &self.group;
+        let (id, request) = self.checked_name().await?;
+        let ids = Vec::from_iter(id);
+        let message = about!(group, GetJobsRequest { ids, request });
+        let shared = group.client.read_shared(&group.stream, Read::GetJobs(message.clone()));
+        if let Some(ReadResult::GetJobs(mut response)) = shared.await?
+            && let Some(job) = response.jobs.pop()
+        {
+            return Ok(job);
         }
-        Ok(jobs)
+        Ok(group.read_jobs(message).await?.swap_remove(0))
+    }
+
+    async fn checked_name(&self) -> Result<(Option<v1::EntryId>, Option<v1::JobRequest>), Error> {
+        if let JobName::Request { .. } = self.name {
+            self.group.client.require_format(format::NEWEST).await?;
+        }
+        Ok(self.name.fields())
     }
 }

@@ -114,6 +114,9 @@ pub const RECONNECT_AFTER: Duration = Duration::from_secs(1);
 /// How often a job is read although a node will report its end. After a node has failed to, the job is polled for as long.
 pub(crate) const JOB_READ_AGAIN_MS: u64 = 5000;
 
+/// The least pause between two reads of a scheduled job that a wait expects to fall due.
+pub(crate) const SCHEDULED_JOB_PAUSE_MS: u64 = 50;
+
 /// The least and the most milliseconds between two reads of a job that is polled. Between them, the interval
 /// is at most a quarter of the time that the wait has lasted.
 pub(crate) const JOB_READ_INTERVAL_MS: std::ops::RangeInclusive<u64> = 4..=256;

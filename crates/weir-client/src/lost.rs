@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::SetOnce;
 
 use crate::EntryId;
+use crate::saved_value::Saver;
 
 tokio::task_local! {
     /// The jobs of the handler that runs in this task.
@@ -53,6 +54,7 @@ struct Signal {
     because: SetOnce<LostBecause>,
     /// Whether a handler has got the job.
     is_begun: AtomicBool,
+    saver: Saver,
 }
 
 // The signal is set or not, so a panic leaves nothing half done. Programs may use a `Delivery`, which has one, in
@@ -81,6 +83,18 @@ impl Lost {
     /// Waits until the job is lost.
     pub async fn wait(&self) {
         self.0.because.wait().await;
+    }
+
+    pub(crate) fn with(saver: Saver) -> Self {
+        Self(Arc::new(Signal { saver, ..Signal::default() }))
+    }
+
+    pub(crate) fn saver(&self) -> &Saver {
+        &self.0.saver
+    }
+
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
     }
 
     /// The first cause stays.

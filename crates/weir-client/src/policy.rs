@@ -35,6 +35,12 @@ pub struct Policy {
     /// The options for priorities and outcomes. With `None`, a group keeps those that it has;
     /// [`JobOptions::default`] removes them. The status of a group without them has `None`.
     pub job_options: Option<JobOptions>,
+    /// A job that no worker has begun within this time after the time in its id is cancelled. With `None`, a group keeps what it
+    /// has; zero removes the option.
+    pub start_within: Option<Duration>,
+    /// With `Some(true)`, of the waiting jobs with the same value in the field of [`Controls::order_by`] all but the newest are
+    /// cancelled. With `None`, a group keeps what it has.
+    pub newest_wins: Option<bool>,
 }
 
 impl Default for Policy {
@@ -49,6 +55,8 @@ impl Default for Policy {
             controls: None,
             quotas: None,
             job_options: None,
+            start_within: None,
+            newest_wins: None,
         }
     }
 }
@@ -102,6 +110,25 @@ impl Policy {
     pub fn job_options(self, options: JobOptions) -> Self {
         Self { job_options: Some(options), ..self }
     }
+
+    /// Cancels a job that no worker has begun within this time.
+    #[must_use]
+    pub fn start_within(self, time: Duration) -> Self {
+        Self { start_within: Some(time), ..self }
+    }
+
+    /// Sets whether a waiting job is cancelled once its key has a newer one.
+    #[must_use]
+    pub fn newest_wins(self, is_on: bool) -> Self {
+        Self { newest_wins: Some(is_on), ..self }
+    }
+
+    /// Whether it sets an option that an older node would ignore.
+    pub(crate) fn needs_newest_format(&self) -> bool {
+        self.no_protect == Some(true)
+            || self.newest_wins == Some(true)
+            || self.start_within.is_some_and(|it| !it.is_zero())
+    }
 }
 
 impl From<Policy> for v1::Policy {
@@ -113,6 +140,8 @@ impl From<Policy> for v1::Policy {
             deliveries_max,
             dead_letter_stream: String::new(),
             dead_letter_stream_bytes,
+            start_within_ms: policy.start_within.map(ms),
+            newest_wins: policy.newest_wins,
             protect: policy.protect,
             no_protect: policy.no_protect,
             controls: policy.controls.map(Into::into),
@@ -130,6 +159,8 @@ impl From<v1::Policy> for Policy {
             backoff: policy.backoff_ms.into_iter().map(Duration::from_millis).collect(),
             dead_letter: (!stream.is_empty() || policy.deliveries_max > 0)
                 .then_some((policy.deliveries_max, stream)),
+            start_within: policy.start_within_ms.map(Duration::from_millis),
+            newest_wins: policy.newest_wins,
             protect: policy.protect,
             no_protect: policy.no_protect,
             controls: policy.controls.map(Into::into),

@@ -225,6 +225,28 @@ impl Client {
         }
         self.range(Range::of(stream).reverse().limit(1)).try_next().await
     }
+
+    /// Returns the entry with this id; `None` if the stream has none.
+    ///
+    /// # Errors
+    ///
+    /// No node serves the read, or the key is no stream.
+    pub async fn get(&self, stream: impl IntoBytes, id: EntryId) -> Result<Option<Entry>, Error> {
+        let stream = stream.into_bytes();
+        let request = v1::GetEntryRequest {
+            stream_bytes: stream.clone(),
+            id: Some(id.into()),
+            ..Default::default()
+        };
+        if let Some(ReadResult::GetEntry(found)) =
+            self.read_shared(&stream, Read::GetEntry(request)).await?
+        {
+            return Ok(found.entry.map(Entry::from));
+        }
+        self.range(Range { start: Some(id), end: Some(id), allows_gaps: true, ..Range::of(stream) })
+            .try_next()
+            .await
+    }
 }
 
 impl RangeReader {

@@ -22,6 +22,7 @@ pub struct Schedule {
     timing: Timing,
     naming: Naming,
     no_overlap: bool,
+    max_wait: Option<Duration>,
     fields: Vec<(Bytes, Bytes)>,
 }
 
@@ -61,6 +62,7 @@ enum Naming {
     Made,
     Given(Bytes),
     Replacing(Bytes),
+    Request { producer: String, request_id: String },
 }
 
 /// A scheduled entry that the cluster has yet to append to its stream.
@@ -87,6 +89,7 @@ impl Schedule {
             timing: Timing::Once(when),
             naming: Naming::Made,
             no_overlap: false,
+            max_wait: None,
             fields: Vec::new(),
         }
     }
@@ -99,6 +102,7 @@ impl Schedule {
             timing: Timing::Repeating(repeat),
             naming: Naming::Given(name.into_bytes()),
             no_overlap: false,
+            max_wait: None,
             fields: Vec::new(),
         }
     }
@@ -119,6 +123,21 @@ impl Schedule {
         Self { naming: Naming::Replacing(name.into_bytes()), ..self }
     }
 
+    /// With [`Schedule::replacing`], makes the entry due at most this long after the first of the calls that have replaced each
+    /// other. Without it, steady calls put the entry off for ever.
+    pub fn max_wait(self, time: Duration) -> Self {
+        Self { max_wait: Some(time), ..self }
+    }
+
+    /// In place of a name, gives the request an id of your own. A later call with it schedules nothing, even after the entry was
+    /// appended. The two texts also name the job: see [`JobName`](crate::JobName).
+    pub fn request_id(self, producer: impl Into<String>, request_id: impl Into<String>) -> Self {
+        Self {
+            naming: Naming::Request { producer: producer.into(), request_id: request_id.into() },
+            ..self
+        }
+    }
+
     /// Makes a repeating entry skip a repetition while a group has yet to finish the previous one.
     pub fn no_overlap(self) -> Self {
         Self { no_overlap: true, ..self }
@@ -129,7 +148,8 @@ impl Schedule {
     /// undo a newer replacement.
     fn is_repeatable(&self, timeout: Duration) -> bool {
         match (&self.naming, &self.timing) {
-            (Naming::Made | Naming::Given(_), Timing::Repeating(_)) => true,
+            (Naming::Request { .. }, _)
+            | (Naming::Made | Naming::Given(_), Timing::Repeating(_)) => true,
             (Naming::Made | Naming::Given(_), Timing::Once(When::In(delay))) => {
                 *delay >= timeout.saturating_add(limits::LATE_WRITE_TIME)
             }
@@ -144,7 +164,7 @@ impl Client {
     ///
     /// When a node fails, the client repeats the request if the entry can't fall due meanwhile: with
     /// [`When::In`] of at least the client's timeout plus [`limits::LATE_WRITE_TIME`], and without
-    /// [`Schedule::replacing`].
+    /// [`Schedule::replacing`]. With [`Schedule::request_id`], it always repeats it.
     ///
     /// # Errors
     ///
@@ -162,15 +182,26 @@ impl Client {
 
     async fn send_schedule(&self, schedule: Schedule) -> Result<Bytes, Error> {
         let is_repeatable = schedule.is_repeatable(self.0.timeout);
-        let replace = matches!(schedule.naming, Naming::Replacing(_));
-        let name = match schedule.naming {
-            Naming::Made => crate::random::name().into(),
-            // A node would take it for no name, and make another one at each attempt.
-            Naming::Given(name) | Naming::Replacing(name) if name.is_empty() => {
-                return Err(Error::Invalid(Detail::new("the entry's name is empty")));
-            }
-            Naming::Given(name) | Naming::Replacing(name) => name,
+        let mut message = v1::ScheduleRequest {
+            stream_bytes: schedule.stream,
+            fields: field_messages(schedule.fields),
+            replace: matches!(schedule.naming, Naming::Replacing(_)),
+            // 0 would be no limit.
+            wait_ms_max: schedule.max_wait.map_or(0, |time| ms(time).max(1)),
+            ..Default::default()
         };
+        match schedule.naming {
+            Naming::Made => message.name_bytes = crate::random::name().into(),
+            Naming::Given(name) | Naming::Replacing(name) => message.name_bytes = name,
+            Naming::Request { producer, request_id } => {
+                message.producer = producer;
+                message.request_id = request_id;
+            }
+        }
+        // A node would make another name at each attempt.
+        if message.name_bytes.is_empty() && message.request_id.is_empty() {
+            return Err(Error::Invalid(Detail::new("the entry's name or request id is empty")));
+        }
         let due = match schedule.timing {
             Timing::Once(_) if schedule.no_overlap => {
                 return Err(Error::Invalid(Detail::new(
@@ -183,18 +214,15 @@ impl Client {
             Timing::Once(when) => when.into(),
             Timing::Repeating(repeat) => Due::Repeat(repeat.into()),
         };
-        let message = v1::ScheduleRequest {
-            stream_bytes: schedule.stream,
-            fields: field_messages(schedule.fields),
-            due: Some(due),
-            name_bytes: name.clone(),
-            replace,
-            ..Default::default()
-        };
+        message.due = Some(due);
+        let name = message.name_bytes.clone();
         let repeating = if is_repeatable { Repeating::Always } else { Repeating::IfUnsent };
         match self.write_shared(Write::Schedule(message), repeating).await {
-            Ok(_) => Ok(name),
-            Err(Error::Unknown(mut detail)) => {
+            Ok(WriteResult::Schedule(response)) => {
+                Ok(pages::name(response.name, response.name_bytes))
+            }
+            Ok(_) => Err(mismatch()),
+            Err(Error::Unknown(mut detail)) if !name.is_empty() => {
                 let name = String::from_utf8_lossy(&name).into_owned();
                 detail.metadata.insert("name".to_owned(), name);
                 Err(Error::Unknown(detail))

@@ -98,6 +98,15 @@ impl<T: Payload> TypedStream<T> {
         self.client.append(self.to_append(data)?).await
     }
 
+    /// As [`Client::get`].
+    ///
+    /// # Errors
+    ///
+    /// Also if the entry doesn't fit the type.
+    pub async fn get(&self, id: EntryId) -> Result<Option<TypedEntry<T>>, Error> {
+        self.client.get(self.name.clone(), id).await?.map(TypedEntry::try_from).transpose()
+    }
+
     /// As [`Client::range`], for what `select` makes of the whole stream, such as `|all| all.limit(10)`.
     pub fn range(
         &self,

@@ -24,7 +24,7 @@ pub(crate) enum Repeating {
     IfUnsent,
 }
 
-/// What a write changes: a scheduled entry by its name, or a job by its group and its id.
+/// What a write changes: a scheduled entry by its name or request id, or a job by its group and its id.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Name {
     pub(crate) stream: Bytes,
@@ -35,6 +35,9 @@ pub(crate) struct Name {
 impl Name {
     pub(crate) fn of(write: &Write) -> Self {
         let (stream, name, job) = match write {
+            Write::Schedule(it) if it.name_bytes.is_empty() => {
+                (&it.stream_bytes, &it.request_id.clone().into(), None)
+            }
             Write::Schedule(it) => (&it.stream_bytes, &it.name_bytes, None),
             Write::Unschedule(it) => (&it.stream_bytes, &it.name_bytes, None),
             Write::CancelJob(it) => (&it.stream_bytes, &it.group_bytes, it.id),

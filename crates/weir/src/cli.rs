@@ -14,6 +14,7 @@ mod import;
 pub(crate) mod node;
 #[cfg(test)]
 mod reference;
+mod selection;
 pub(crate) mod setup;
 pub(crate) mod shards;
 pub(crate) mod stream;

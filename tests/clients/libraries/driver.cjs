@@ -1,7 +1,7 @@
 // Makes the calls that the runner of the scenarios orders, and prints what happens: see README.md.
 
 const { createInterface } = require("node:readline");
-const { Client, Reject, Retry, Snooze, Unavailable, UnknownOutcome } = require("weir-client");
+const { Client, JobLost, Reject, Retry, Snooze, Unavailable, UnknownOutcome } = require("weir-client");
 
 /** @typedef {import("weir-client").Job} Job */
 /** @typedef {Record<string, string>} Options */
@@ -33,6 +33,9 @@ function act([action, ...grouped], jobs) {
   if (action === "doubles") jobs[1] = jobs[0];
   return jobs.map((job) => job.json("n"));
 }
+
+/** @type {(options: Options) => import("weir-client").Selection} */
+const selectionOf = ({ state, having }) => ({ state: /** @type {import("weir-client").StateName} */ (state), having: having?.replace(":", "=") });
 
 class Play {
   /** @type {Map<number, (order: string[]) => void>} */
@@ -66,9 +69,21 @@ class Play {
     say(`began ${jobs.map((job) => `${job.get("n")}@${job.deliveries}`).join(" ")}`);
     first.signal.addEventListener("abort", () => say(`told ${first.get("n")} ${first.lostBecause}`));
     const planned = jobs.flatMap((job) => job.get("does") ?? []);
-    const order = planned.length > 0 ? [planned.find((it) => it !== "returns") ?? "returns"] : await new Promise((resolve) => this.waiting.set(number, resolve));
+    if (first.saved !== undefined) say(`has ${first.saved}`);
+    const order = planned.length > 0 ? [planned.find((it) => it !== "returns") ?? "returns"] : await this.lastOrder(number, first);
     say(`returned ${number}`);
     return act(order, jobs);
+  }
+
+  /** @type {(number: number, job: Job) => Promise<string[]>} */
+  lastOrder(number, job) {
+    /** @param {string} value */
+    const save = async (value) => job.save(value === "large" ? "x".repeat(9000) : Number(value));
+    /** @param {Error} error */
+    const fail = (error) => say(`save failed ${error instanceof JobLost ? "JOB_LOST" : error}`);
+    return new Promise((resolve) => {
+      this.waiting.set(number, (order) => (order[0] === "saves" ? save(order[1]).then(() => say(`saved ${order[1]}`), fail) : resolve(order)));
+    });
   }
 
   /** @type {(options: Options, kind: string) => Promise<string>} */
@@ -99,9 +114,59 @@ class Play {
   }
 
   /** @param {Options} options */
-  async wait({ id, timeout = "3600000" }) {
-    const state = await this.group.wait(id, { timeoutMs: Number(timeout) });
+  async wait({ id, request, timeout = "3600000" }) {
+    const state = await this.group.wait(id ?? { requestId: request }, { timeoutMs: Number(timeout) });
     return `waited ${state.name} ${state.result}`;
+  }
+
+  /** @param {Options} options */
+  async watch({ id, request }) {
+    for await (const state of this.group.watch(id ?? { requestId: request }, { signal: this.closing.signal })) {
+      if (state.hasEnded) return `watch ended ${state.name}`;
+      say(`watched ${state.name} ${state.saved ?? "none"}`);
+    }
+    return "watch ended early";
+  }
+
+  /** @param {Options} options */
+  async state({ request }) {
+    return `state ${(await this.group.state({ requestId: request })).name}`;
+  }
+
+  /** @param {Options} options */
+  async schedule({ request, name, delay, max_wait: maxWait }) {
+    const naming = name ? { name, replace: true, maxWaitMs: Number(maxWait) } : { requestId: request };
+    await this.client.schedule(this.stream, { n: 0 }, { delayMs: Number(delay), ...naming });
+    return "scheduled";
+  }
+
+  /** @param {Options} options */
+  async jobs(options) {
+    const listed = [];
+    for await (const job of this.group.jobs(selectionOf(options))) listed.push(`${job.get("n")}:${job.state.name}:${job.state.saved ?? "none"}`);
+    return `listed ${listed.join(" ")}`;
+  }
+
+  /** @param {Options} options */
+  async cancel(options) {
+    if (options.request) return `cancelled ${(await this.group.cancel({ requestId: options.request })).name}`;
+    return `cancelled ${await this.group.cancel(selectionOf(options), { dryRun: Boolean(options.dry) })}`;
+  }
+
+  /** @param {Options} options */
+  async redrive(options) {
+    return `redriven ${(await this.group.redrive({ ...selectionOf(options), afresh: Boolean(options.afresh) })).redriven}`;
+  }
+
+  /** @param {Options} options */
+  async get({ id }) {
+    return `got ${(await this.client.get(this.stream, id))?.get("n") ?? "none"}`;
+  }
+
+  /** @param {Options} options */
+  async declare({ start_within: startWithin, newest_wins: orderBy }) {
+    await this.group.declare({ startWithinMs: Number(startWithin), orderBy, newestWins: Boolean(orderBy) });
+    return "declared";
   }
 
   /** @param {Options} options */

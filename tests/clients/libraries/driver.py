@@ -6,10 +6,11 @@ import logging
 import os
 import queue
 import sys
+import time
 from collections import defaultdict
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -30,6 +31,29 @@ class Warnings(logging.Handler):
 
 async def call(method: Callable[..., Any], *arguments: object, **options: object) -> Any:  # noqa: ANN401
     return await (method(*arguments, **options) if IS_AIO else asyncio.to_thread(method, *arguments, **options))
+
+
+async def each(items: Any) -> AsyncIterator[Any]:  # noqa: ANN401
+    while item := await (anext(items, None) if IS_AIO else asyncio.to_thread(next, items, None)):
+        yield item
+
+
+@contextmanager
+def saving(word: str) -> Iterator[object]:
+    try:
+        yield "x" * 9000 if word == "large" else int(word)
+    except (ValueError, weir.JobLost) as error:
+        say(f"save failed {getattr(error, 'reason', error)}")
+    else:
+        say(f"saved {word}")
+
+
+def named(id: str | None = None, request: str = "") -> dict[str, str]:
+    return {"job_id": id} if id else {"request_id": request}
+
+
+def selected(state: str = "", having: str = "") -> dict[str, object]:
+    return ({"state": state} if state else {}) | ({"having": dict([having.split(":")])} if having else {})
 
 
 def error_of(action: str) -> Exception:
@@ -102,28 +126,40 @@ class Play:
         if planned := [job["does"] for job in jobs if "does" in job]:
             self.orders[number].put([min(planned, key=lambda it: it == "returns")])
         say("began " + " ".join(f"{job['n']}@{job.deliveries}" for job in jobs))
+        if jobs[0].saved is not None:
+            say(f"has {jobs[0].saved}")
         return number
 
     def handle(self, jobs: list[weir.Job]) -> list[object] | None:
         number = self.begin(jobs)
-        while self.orders[number].empty():
-            if jobs[0].lost.wait(0.01):
+        is_told = False
+        while (order := self.next_order(number))[0] in ("waits", "saves"):
+            if order[0] == "saves":
+                with saving(order[1]) as value:
+                    jobs[0].save(value)
+            elif is_told:
+                time.sleep(0.01)
+            elif is_told := jobs[0].lost.wait(0.01):
                 say(f"told {jobs[0]['n']} {jobs[0].lost_because}")
-                break
-        order = self.orders[number].get()
         say(f"returned {number}")
         return act(order, jobs)
 
     async def handle_async(self, jobs: list[weir.Job]) -> list[object] | None:
         number = self.begin(jobs)
-        while self.orders[number].empty():
+        while (order := self.next_order(number))[0] in ("waits", "saves"):
             try:
+                if order[0] == "saves":
+                    with saving(order[1]) as value:
+                        await jobs[0].save(value)
                 await asyncio.sleep(0.01)
             except asyncio.CancelledError:
                 asyncio.current_task().uncancel()
                 say(f"told {jobs[0]['n']} {jobs[0].lost_because}")
         say(f"returned {number}")
-        return await act_async(self.orders[number].get(), jobs)
+        return await act_async(order, jobs)
+
+    def next_order(self, number: int) -> list[str]:
+        return ["waits"] if self.orders[number].empty() else self.orders[number].get()
 
     async def work(self, places: str = "1", timeout: str = "0", drain: str = "3600000", wait: str = "10", kind: str = "work") -> str:
         async def one_async(job: weir.Job) -> object:
@@ -158,13 +194,46 @@ class Play:
             await asyncio.to_thread(lambda: [say(f"followed {entry['n']}") for entry in entries])
         return "follow ended"
 
-    async def wait(self, id: str, timeout: str = "3600000") -> str:
-        state = await call(self.group.wait, id, timeout=int(timeout) / 1000)
+    async def wait(self, timeout: str = "3600000", **name: str) -> str:
+        state = await call(self.group.wait, timeout=int(timeout) / 1000, **named(**name))
         return f"waited {state.name} {state.result}"
 
-    async def erase(self, having: str = "", dry: str = "") -> str:
-        selection = {"having": dict([having.split(":")])} if having else {}
-        it = await call(self.client.erase, self.stream, dry_run=bool(dry), **selection)
+    async def watch(self, **name: str) -> str:
+        async for state in each(self.group.watch(**named(**name))):
+            if not state.has_ended:
+                say(f"watched {state.name} {state.saved or 'none'}")
+        return f"watch ended {state.name}"
+
+    async def state(self, request: str) -> str:
+        return f"state {(await call(self.group.state, request_id=request)).name}"
+
+    async def schedule(self, delay: str, request: str = "", name: str = "", max_wait: str = "") -> str:
+        naming = {"name": name, "replace": True, "max_wait": int(max_wait) / 1000} if name else {"request_id": request}
+        await call(self.client.schedule, self.stream, {"n": 0}, delay=int(delay) / 1000, **naming)
+        return "scheduled"
+
+    async def jobs(self, **selection: str) -> str:
+        jobs = each(self.group.jobs(**selected(**selection)))
+        return "listed " + " ".join([f"{job['n']}:{job.state.name}:{job.state.saved or 'none'}" async for job in jobs])
+
+    async def cancel(self, request: str = "", dry: str = "", **selection: str) -> str:
+        if request:
+            return f"cancelled {(await call(self.group.cancel, request_id=request)).name}"
+        return f"cancelled {await call(self.group.cancel, dry_run=bool(dry), **selected(**selection))}"
+
+    async def redrive(self, afresh: str = "", **selection: str) -> str:
+        return f"redriven {(await call(self.group.redrive, afresh=bool(afresh), **selected(**selection))).redriven}"
+
+    async def get(self, id: str) -> str:
+        entry = await call(self.client.get, self.stream, id)
+        return f"got {entry['n'] if entry else 'none'}"
+
+    async def declare(self, start_within: str, newest_wins: str = "") -> str:
+        await call(self.group.declare, start_within=int(start_within) / 1000, order_by=newest_wins, newest_wins=bool(newest_wins))
+        return "declared"
+
+    async def erase(self, dry: str = "", **selection: str) -> str:
+        it = await call(self.client.erase, self.stream, dry_run=bool(dry), **selected(**selection))
         return f"erased {it.entries} {it.dead_letters} {it.scheduled} {it.results} {it.unmatched_results}"
 
     async def perform(self, verb: str, words: list[str], options: dict[str, str]) -> None:

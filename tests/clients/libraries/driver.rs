@@ -13,8 +13,9 @@ use futures::{FutureExt, TryStreamExt};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use weir_client::{
-    Append, AppendAll, AppendMulti, Client, Conditions, Entry, Erased, Erasure, Error, Follow,
-    JobResult, JobState, Lost, LostBecause, Verdict, addresses_in,
+    Append, AppendAll, AppendMulti, Client, Conditions, ConsumerGroup, Declaration, Entry, Erased,
+    Erasure, Error, Follow, JobName, JobResult, JobState, ListedJob, Lost, LostBecause, Redrive,
+    SavedValue, Schedule, Selection, Verdict, When, addresses_in,
 };
 
 struct Options(HashMap<String, String>);
@@ -27,13 +28,30 @@ impl Options {
     fn time(&self, name: &str, default_ms: u32) -> Duration {
         Duration::from_millis(self.number(name, default_ms).into())
     }
+
+    fn job(&self) -> JobName {
+        match self.0.get("id") {
+            Some(id) => JobName::Id(id.parse().unwrap()),
+            None => JobName::request("app", &self.0["request"]),
+        }
+    }
+
+    fn selection(&self) -> Selection {
+        let selection =
+            self.0.get("state").into_iter().fold(Selection::default(), Selection::state);
+        self.0
+            .get("having")
+            .map(|it| it.replace(':', "="))
+            .into_iter()
+            .fold(selection, Selection::having)
+    }
 }
 
 struct Play {
     client: Client,
     stream: String,
     /// For each call of the handler, in their order.
-    waiting: Mutex<Vec<Option<oneshot::Sender<String>>>>,
+    waiting: Mutex<Vec<(Option<oneshot::Sender<String>>, SavedValue)>>,
     /// The metadata of the last unknown outcome.
     unknown: Mutex<HashMap<String, String>>,
     stop: Notify,
@@ -67,17 +85,36 @@ async fn tell(n: String, lost: Lost) {
     println!("told {n} {because}");
 }
 
+async fn save(saved: SavedValue, word: String) {
+    match saved.save(if word == "large" { "x".repeat(9002) } else { word.clone() }).await {
+        Ok(()) => println!("saved {word}"),
+        Err(error) => println!("save failed {error:?}"),
+    }
+}
+
+fn saved_in(state: &JobState) -> String {
+    state.saved().map_or("none".to_owned(), |it| it.escape_ascii().to_string())
+}
+
 impl Play {
+    fn group(&self) -> ConsumerGroup {
+        self.client.group(&self.stream, "g")
+    }
+
     /// Jobs whose field `does` has an order are handled before the future is made. A batch's handler gets no delivery counts,
     /// so it prints `?` for them.
     fn handle(&self, jobs: &[Entry], count: &str) -> BoxFuture<'static, anyhow::Result<Verdict>> {
         let (sender, order) = oneshot::channel::<String>();
         let mut waiting = self.waiting.lock().unwrap();
-        waiting.push(Some(sender));
+        let saved = SavedValue::of(jobs[0].id);
+        waiting.push((Some(sender), saved.clone()));
         let number = waiting.len();
         drop(waiting);
         let named = Vec::from_iter(jobs.iter().map(|it| format!("{}@{count}", it.id.ms)));
         println!("began {}", named.join(" "));
+        if let Some(value) = saved.get() {
+            println!("has {}", value.escape_ascii());
+        }
         let n = jobs[0].id.ms.to_string();
         tokio::spawn(tell(n.clone(), Lost::of(jobs[0].id)));
         match jobs.iter().filter_map(|job| text(job, "does")).min_by_key(|it| it == "returns") {
@@ -92,7 +129,7 @@ impl Play {
 
     async fn work(&self, options: &Options, kind: &str) -> Result<String, Error> {
         let places = options.number("places", 1);
-        let worker = self.client.group(&self.stream, "g").worker().concurrency(places);
+        let worker = self.group().worker().concurrency(places);
         let worker = worker.drain_timeout(options.time("drain", 3_600_000));
         let worker = worker.timeout(options.time("timeout", 3_600_000));
         let working = async {
@@ -156,10 +193,8 @@ impl Play {
     }
 
     async fn erase(&self, options: &Options) -> Result<String, Error> {
-        let having = options.0.get("having").map(|it| it.replace(':', "="));
-        let erasure = having
-            .into_iter()
-            .fold(Erasure::of(&self.stream), Erasure::having)
+        let erasure = Erasure::of(&self.stream)
+            .selection(options.selection())
             .dry_run(options.0.contains_key("dry"));
         let Erased { entries, dead_letters, scheduled, results, unmatched_results, .. } =
             self.client.erase(erasure).await?;
@@ -167,12 +202,78 @@ impl Play {
     }
 
     async fn wait(&self, options: &Options) -> Result<String, Error> {
-        let group = self.client.group(&self.stream, "g");
-        let id = options.0["id"].parse().unwrap();
-        let state: JobState = group.wait(id, options.time("timeout", 3_600_000)).await?;
+        let state =
+            self.group().job(options.job()).wait(options.time("timeout", 3_600_000)).await?;
         Ok(match state.result()? {
             JobResult::Value(value) => format!("waited done {}", str::from_utf8(&value).unwrap()),
             other => format!("waited done {other:?}"),
+        })
+    }
+
+    async fn watch(&self, options: &Options) -> Result<String, Error> {
+        let mut states = self.group().job(options.job()).watch();
+        let mut last = JobState::Unknown;
+        while let Some(state) = states.try_next().await? {
+            if !state.has_ended() {
+                println!("watched {} {}", state.name(), saved_in(&state));
+            }
+            last = state;
+        }
+        Ok(format!("watch ended {}", last.name()))
+    }
+
+    /// The calls that need only a line or two.
+    async fn ask(&self, verb: &str, options: &Options) -> Result<String, Error> {
+        let group = self.group();
+        let has = |name| options.0.contains_key(name);
+        Ok(match verb {
+            "state" => format!("state {}", group.job(options.job()).state().await?.name()),
+            "cancel" if has("request") => {
+                format!("cancelled {}", group.job(options.job()).cancel("").await?.name())
+            }
+            "cancel" if has("dry") => {
+                format!("cancelled {}", group.cancel_all_dry_run(options.selection()).await?)
+            }
+            "cancel" => format!("cancelled {}", group.cancel_all(options.selection(), "").await?),
+            "jobs" => {
+                let shown = |it: ListedJob| {
+                    format!("{}:{}:{}", it.entry.id.ms, it.state.name(), saved_in(&it.state))
+                };
+                let listed: Vec<_> =
+                    group.jobs(options.selection()).map_ok(shown).try_collect().await?;
+                format!("listed {}", listed.join(" "))
+            }
+            "redrive" => {
+                let steps = group
+                    .redrive_with(Redrive::selection(options.selection()).afresh(has("afresh")));
+                format!(
+                    "redriven {}",
+                    steps.try_fold(0, async |sum, it| Ok(sum + it.redriven)).await?
+                )
+            }
+            "get" => {
+                let entry = self.client.get(&self.stream, options.0["id"].parse().unwrap()).await?;
+                format!("got {}", entry.map_or("none".to_owned(), |it| it.id.ms.to_string()))
+            }
+            "schedule" => {
+                let entry =
+                    Schedule::to(&self.stream, When::In(options.time("delay", 0))).field("n", 0);
+                let entry = match options.0.get("name") {
+                    Some(name) => entry.replacing(name).max_wait(options.time("max_wait", 0)),
+                    None => entry.request_id("app", &options.0["request"]),
+                };
+                self.client.schedule(entry).await.map(|_| "scheduled".into())?
+            }
+            "declare" => {
+                let declaration =
+                    Declaration::default().start_within(options.time("start_within", 0));
+                let field = options.0.get("newest_wins").cloned().unwrap_or_default();
+                group
+                    .declare(declaration.newest_wins(has("newest_wins")).order_by(field))
+                    .await
+                    .map(|_| "declared".into())?
+            }
+            _ => panic!("{verb} is no call"),
         })
     }
 
@@ -185,7 +286,8 @@ impl Play {
             "follow" => ("follow", self.follow(&options).await),
             "erase" => ("erase", self.erase(&options).await),
             "wait" => ("wait", self.wait(&options).await),
-            _ => panic!("{verb} is no call"),
+            "watch" => ("watch", self.watch(&options).await),
+            _ => (&*verb, self.ask(&verb, &options).await),
         };
         match result {
             Ok(line) => println!("{line}"),
@@ -240,9 +342,14 @@ async fn main() {
         match words[..] {
             ["handler", number, order] => {
                 let handler =
-                    play.waiting.lock().unwrap()[number.parse::<usize>().unwrap() - 1].take();
+                    play.waiting.lock().unwrap()[number.parse::<usize>().unwrap() - 1].0.take();
                 // A handler that has timed out is gone.
                 drop(handler.unwrap().send(order.to_owned()));
+            }
+            ["handler", number, "saves", value] => {
+                let saved =
+                    play.waiting.lock().unwrap()[number.parse::<usize>().unwrap() - 1].1.clone();
+                tasks.spawn(save(saved, value.to_owned()));
             }
             ["stop"] => play.stop.notify_one(),
             ["abandon"] => play.abandon.notify_one(),

@@ -58,7 +58,7 @@ fn entries_of_a_group_are_inspected_requeued_and_redriven() {
         "dead_letter_stream": "{chores}:dead", "protect": true, "no_protect": false,
         "order_by": null, "pending_max": null, "jitter_percent": 0,
         "fair_by": null, "per_key": null, "rate_deliveries": null, "rate_window_ms": null, "backlog_max": null,
-        "priority_by": null, "keep_outcomes_ms": null,
+        "priority_by": null, "keep_outcomes_ms": null, "start_within_ms": null, "newest_wins": false,
     });
     assert_eq!(run("policy --ack-wait 1h --protect"), expected);
     for (id, consumer) in [(1, "ann"), (2, "bob"), (3, "bob")] {

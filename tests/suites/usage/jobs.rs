@@ -110,3 +110,37 @@ fn jobs_are_shown_awaited_and_cancelled_on_the_command_line() {
     let table = printed(&cluster, &words("group cancel -s s -g g 1-0 2-0"), "");
     assert!(table.contains("withdrawn") && !table.contains("yes"), "{table}");
 }
+
+#[test]
+fn jobs_are_selected_and_named_by_requests_on_the_command_line() {
+    let cluster = one_node();
+    let run = |line: &str| json_of(&cluster, &format!("group {line} -s s -g g"));
+    assert_eq!(
+        run("policy --create --keep-outcomes 1h --start-within 1h")["start_within_ms"],
+        3_600_000
+    );
+    let lines = [
+        "XADD s 1 tenant a",
+        "XADD s 2 tenant b",
+        "XADD s 3 tenant a",
+        "XREADGROUP GROUP g ann COUNT 1 STREAMS s >",
+        "XGROUP SAVE s g ann 1-0 half",
+    ];
+    cluster.client(0).ask_all(lines.map(String::from)).unwrap();
+    let running = run("jobs --state running");
+    assert_eq!(
+        (&running["saved"], &running["fields"]),
+        (&json!("half"), &json!({ "tenant": "a" }))
+    );
+    assert_eq!(run("cancel --having tenant=a --dry-run")["cancelled"], 2);
+    assert_eq!(run("cancel --having tenant=a --state waiting --yes")["cancelled"], 1);
+    assert_eq!(run("jobs --state waiting")["id"], "2-0");
+    cluster.client(0).ask("XACK s g 1-0");
+    assert_eq!(run("watch 1-0")["state"], "done");
+    assert_eq!(json_of(&cluster, "stream get -s s 2-0")["fields"]["tenant"], "b");
+
+    printed(&cluster, &words("append -s s --in 1h --request-id r tenant c"), "");
+    assert_eq!(run("state --request-id r")["state"], "scheduled");
+    let (code, error) = refused(&cluster, &words("group cancel -s s -g g --request-id r"), b"");
+    assert!(code == 1 && error.contains("unschedule"), "{error}");
+}

@@ -10,6 +10,7 @@ from ._errors import (
     Error,
     InvalidPayload,
     JobFailed,
+    JobLost,
     LettersKept,
     NoOutcome,
     PositionLost,
@@ -19,10 +20,11 @@ from ._errors import (
     UnknownOutcome,
 )
 from ._group import Group
-from ._group_calls import Depth, Redriven
+from ._group_calls import Depth
 from ._job import Job, LostBecause, Reject, Retry, Snooze, TypedJob
 from ._job_state import JobState
 from ._reading import Entries
+from ._selected_jobs import ListedJob, Redriven
 from ._settings import Tls
 from ._stream import Stream
 from ._stream_calls import StreamStatus
@@ -40,8 +42,10 @@ __all__ = [
     "InvalidPayload",
     "Job",
     "JobFailed",
+    "JobLost",
     "JobState",
     "LettersKept",
+    "ListedJob",
     "LostBecause",
     "NoOutcome",
     "PositionLost",

@@ -9,8 +9,8 @@ from typing_extensions import TypeForm
 from ._append_multi import StreamAppend, append_multi
 from ._append_queue import Request
 from ._blocking_appender import BlockingAppender
-from ._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
-from ._entry import Entry, Fields, Seconds, last_entry_in
+from ._cursor import FollowOptions, ReadOptions, entry_cursor, follow_cursor, read_cursor
+from ._entry import Entry, Fields, Seconds, entry_in, job_id_message
 from ._erasure import Erased, EraseOptions, erase
 from ._group import Group
 from ._nodes import Call, Method
@@ -29,7 +29,7 @@ from ._stream_calls import (
 )
 from ._tracing import tracing_of
 from ._transport import Transport
-from .v1.reads_pb2 import LastEntryRequest
+from .v1.reads_pb2 import GetEntryRequest, LastEntryRequest
 
 _T = TypeVar("_T")
 
@@ -118,8 +118,11 @@ class Client:
     def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
         """Appends an entry after a `delay`, `at` a time, `every` so often, or by `cron` in a `zone`. Returns its name.
 
-        An entry that waits under the same `name` stays, unless you `replace` it. `every` and `cron` need a name. The
-        metadata of an `UnknownOutcome` has the name.
+        An entry that waits under the same `name` stays, unless you `replace` it. With `max_wait`, it is then due at most that long
+        after the first of the calls. `every` and `cron` need a name. The metadata of an `UnknownOutcome` has the name.
+
+        With a `request_id` in place of a name, a later call of the same `producer` schedules nothing, and a group's `state`, `wait`,
+        `watch` and `cancel` find the job by it.
         """
         return self._transport.run(schedule(stream, fields, when, self._transport.timeout, self._tracing))
 
@@ -140,7 +143,15 @@ class Client:
     def last(self, stream: str) -> Entry | None:
         """The newest entry; None if the stream has none."""
         response = self._transport.read_shared(LastEntryRequest(stream=stream))
-        return next(iter(self.read(stream, reverse=True, limit=1)), None) if response is None else last_entry_in(response)
+        return next(iter(self.read(stream, reverse=True, limit=1)), None) if response is None else entry_in(response)
+
+    def get(self, stream: str, entry_id: str) -> Entry | None:
+        """The entry with this id; None if the stream has none."""
+        request = GetEntryRequest(stream=stream, id=job_id_message(entry_id))
+        if (response := self._transport.read_shared(request)) is not None:
+            return entry_in(response)
+        entries = list(Entries(self._transport, entry_cursor(request), lambda entry: entry))
+        return entries[0] if entries else None
 
     def follow(self, stream: str, **options: Unpack[FollowOptions]) -> Entries:
         """As `read`, but it waits for further entries. By default, it begins with those appended once the loop has begun.

@@ -16,6 +16,7 @@ from ._handlers import Handlers, Tasks, Threads
 from ._node import Connection, Node
 from ._nodes import FIRST_ATTEMPT, pauses
 from ._runs import Batch, Run
+from ._saving import Save
 from ._transport import Transport
 from ._worker_plan import WorkerPlan
 from ._worker_state import WorkerState
@@ -59,6 +60,11 @@ class Consumer:
         with self._changed:
             self._changed.notify_all()
             return self._state.finish(runs, error)
+
+    def _queue_save(self, run: Run, save: Save) -> None:
+        with self._changed:
+            self._changed.notify_all()
+            self._state.queue_save(run, save)
 
     def _tick(self) -> None:
         with self._changed:
@@ -117,12 +123,12 @@ class Consumer:
             nodes.note_headers(node, responses.initial_metadata())
             for response in responses:
                 nodes.note_served(*REQUEST_TYPES)
-                runs = self._plan.runs_of(response)
+                runs = self._plan.runs_of(response, self._queue_save)
                 with self._changed:
                     call.note(response)
                     self._state.follow_leader(nodes, node, response)
                     if runs:
-                        self._state.accept(runs)
+                        self._state.accept(runs, can_save=response.saved_bytes_max > 0)
                         self._changed.notify_all()
                     if response.revoked_tokens:
                         self._state.revoke(response.revoked_tokens)

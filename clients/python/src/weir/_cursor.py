@@ -24,6 +24,7 @@ from ._node import MESSAGE_BYTES_MAX, Connection
 from ._nodes import log
 from ._settings import Metadata
 from ._silence import HEARTBEAT_MS, Silence
+from .v1.reads_pb2 import GetEntryRequest
 from .v1.streams_pb2 import RangeRequest, RangeResponse, TailRequest, TailResponse
 from .v1.types_pb2 import EntryId
 
@@ -242,6 +243,12 @@ def _raises(option: bool | None, after: str | None) -> bool:
     """Whether a gap is an error. By default it is for a reader that resumes after an id: that one must miss nothing."""
     resumes = after is not None and id_of(id_message(after)) != "0-0"
     return resumes if option is None else option
+
+
+def entry_cursor(request: GetEntryRequest) -> Cursor:
+    """Reads one entry by a call of its own."""
+    following = EntryId(ms=request.id.ms, seq=request.id.seq + 1)
+    return read_cursor(request.stream, after=id_of(id_before(request.id)), before=id_of(following), raise_if_trimmed=False, raise_if_lost=False)
 
 
 def field_text(option: str, wanted: FieldFilter, stored_as: StoredAs) -> str:

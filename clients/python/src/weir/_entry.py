@@ -151,5 +151,5 @@ def ms(time: Seconds) -> int:
     return max(round(seconds * 1000), int(seconds > 0))
 
 
-def last_entry_in(response: reads_pb2.LastEntryResponse) -> Entry | None:
+def entry_in(response: reads_pb2.LastEntryResponse | reads_pb2.GetEntryResponse) -> Entry | None:
     return entry_of(response.entry) if response.HasField("entry") else None

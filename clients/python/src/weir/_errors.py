@@ -99,6 +99,13 @@ class JobFailed(Error):
         super().__init__(message, grpc.StatusCode.FAILED_PRECONDITION, "JOB_FAILED")
 
 
+class JobLost(Error):
+    """A handler can't save, because its job is no longer this worker's. Let it end the handler."""
+
+    def __init__(self, job_id: str) -> None:
+        super().__init__(f"job {job_id} is no longer this worker's", grpc.StatusCode.FAILED_PRECONDITION, "JOB_LOST")
+
+
 class ResultDropped(Error):
     """A job is done, but its result was not kept."""
 
@@ -155,3 +162,8 @@ def error_of(failure: grpc.RpcError) -> Error:
 def error_in(failure: streams_pb2.Failure) -> Error:
     """The error of one append or read among those of a call."""
     return Error(failure.message or failure.reason, _CODES[failure.code], failure.reason, failure.metadata)
+
+
+def format_too_old() -> Error:
+    message = "this needs the cluster's newest format: upgrade all nodes, then run `weir upgrade finish`"
+    return Error(message, grpc.StatusCode.FAILED_PRECONDITION, "FORMAT_TOO_OLD")

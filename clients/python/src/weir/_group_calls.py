@@ -3,18 +3,22 @@
 import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any, Generic, NamedTuple
+from typing import Any, Generic, NamedTuple, cast
 
 from typing_extensions import TypeVar
 
-from ._entry import Seconds, job_id_message, ms
-from ._errors import Error, LettersKept
+from ._cursor import StoredAs
+from ._entry import Seconds, bytes_of, ms
+from ._errors import Error
 from ._job import Job
+from ._job_names import ByRequest, JobName, job_name, name_fields
 from ._job_state import JobState, state_of
 from ._nodes import Call, Calls, log
 from ._policy import Options, patch_of, policy_of
+from ._selected_jobs import JobListing, Redriven, cancel_selected, redrive, selection_message
+from ._selection import Selection
 from ._tracing import Tracing
-from ._waits import read_jobs
+from ._waits import Wait, read_job
 from ._worker_plan import WorkerPlan
 from .v1 import groups_pb2
 
@@ -34,19 +38,24 @@ class Depth(NamedTuple):
     """Given up by this group. While the node is still counting them, the length of the dead-letter stream, which groups may share."""
 
 
-class Redriven(NamedTuple):
-    redriven: int
-    kept: int
-    """Always 0: a redrive that leaves dead letters raises `LettersKept`."""
+class CancelSelection(Selection, total=False):
+    dry_run: bool
+
+
+class CancelOptions(CancelSelection, ByRequest):
+    pass
 
 
 class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
-    def __init__(self, transport: _Transport, stream: str, name: str, convert: Callable[[Job], JobType], tracing: Tracing) -> None:
+    def __init__(
+        self, transport: _Transport, stream: str, name: str, convert: Callable[[Job], JobType], tracing: Tracing, stored_as: StoredAs = bytes_of
+    ) -> None:
         self._transport = transport
         self.stream = stream
         self.name = name
         self._convert = convert
         self._tracing = tracing
+        self._stored_as = stored_as
 
     def worker(
         self, handler: Callable[[JobType], Any], *, concurrency: int = 1, name: str = "", timeout: Seconds = 0, drain_timeout: Seconds = 25
@@ -117,8 +126,9 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
             policy.dead_letter_stream = f"{self.stream}:dead" if "}" in self.stream else f"{{{self.stream}}}:dead"
         position = groups_pb2.Position(end=True) if from_end else None
         request = groups_pb2.CreateGroupRequest(stream=self.stream, group=self.name, policy=policy, position=position)
+        is_new = bool(policy.no_protect or policy.start_within_ms or policy.newest_wins)
         try:
-            yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True)
+            yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True, needs_newest_format=is_new)
         except Error as error:
             if not (exist_ok and error.reason == "GROUP_EXISTS"):
                 raise
@@ -129,27 +139,36 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         dead = group.own_dead_letters_count if group.HasField("own_dead_letters_count") else group.dead_letters_count
         return Depth(group.lag, group.pending_count, dead)
 
-    def _state(self, job_id: str) -> Calls[JobState]:
-        [job] = yield from read_jobs((self.stream, self.name), [job_id_message(job_id)], may_share=True)
-        return state_of(job)
+    def _state(self, name: JobName) -> Calls[JobState]:
+        return state_of((yield from read_job((self.stream, self.name), name)))
 
-    def _cancel(self, job_id: str, reason: str) -> Calls[JobState]:
-        request = groups_pb2.CancelJobRequest(stream=self.stream, group=self.name, id=job_id_message(job_id), reason=str(reason))
+    def _wait_for(self, name: JobName, timeout: Seconds | None, seen_version: int | None = None) -> Wait:
+        return Wait((self.stream, self.name), name, None if timeout is None else ms(timeout) / 1000, seen_version)
+
+    def _cancel(self, job_id: str | None, reason: str, options: CancelOptions) -> Calls[JobState | int]:
+        others: dict[str, Any] = dict(options)
+        request = {name: others.pop(name) for name in ByRequest.__optional_keys__ & others.keys()}
+        if job_id is None and not request and others:
+            dry_run = others.pop("dry_run", False)
+            return (yield from cancel_selected((self.stream, self.name), self._selection(cast(Selection, others)), str(reason), dry_run))
+        if others:
+            raise TypeError(f"a single job takes no {', '.join(sorted(others))}")
+        return (yield from self._cancel_one(job_name(job_id, **request), str(reason)))
+
+    def _cancel_one(self, name: JobName, reason: str) -> Calls[JobState]:
+        request = groups_pb2.CancelJobRequest(stream=self.stream, group=self.name, reason=reason, **name_fields(name))
         # A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
-        return state_of((yield Call(lambda node: node.groups.CancelJob, request, repeatable=True, may_share=True, is_conclusive=_is_known)))
+        call = Call(lambda node: node.groups.CancelJob, request, repeatable=True, may_share=True, is_conclusive=_is_known)
+        return state_of((yield call._replace(needs_newest_format=request.HasField("request"))))
 
-    def _redrive(self, add_missing: bool) -> Calls[Redriven]:
-        request = groups_pb2.RedriveRequest(stream=self.stream, group=self.name, all=True, add_missing=add_missing)
-        total = Redriven(0, 0)
-        while True:
-            step = yield Call(lambda node: node.groups.Redrive, request, repeatable=False)
-            total = Redriven(total.redriven + step.redriven, total.kept + step.kept)
-            if not step.next_page_token:
-                break
-            request.page_token = step.next_page_token
-        if total.kept:
-            raise LettersKept(total.redriven, total.kept, add_missing)
-        return total
+    def _listing(self, selection: Selection) -> JobListing:
+        return JobListing((self.stream, self.name), self._selection(selection), self._convert)
+
+    def _redrive(self, add_missing: bool, afresh: bool, selection: Selection) -> Calls[Redriven]:
+        return redrive((self.stream, self.name), self._selection(selection), add_missing, afresh)
+
+    def _selection(self, selection: Selection) -> groups_pb2.Selection:
+        return selection_message(self._stored_as, selection)
 
 
 def _is_known(job: groups_pb2.Job) -> bool:

@@ -2,11 +2,13 @@
 
 import random
 import threading
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from dataclasses import dataclass, field
-from typing import Literal, TypeVar, cast
+from typing import Any, Literal, TypeVar, cast
 
 from ._entry import Entry, Seconds, TypedEntry, fields_of, id_of, ms
+from ._json import value_in
+from ._saving import SendSave, checked_json, save_by
 from .v1 import groups_pb2
 
 # The limits of a node, which would refuse a whole batch of settlements for one above them.
@@ -56,6 +58,25 @@ class Job(Entry):
         because: LostBecause | None = vars(self).get("_lost_because")
         return because
 
+    @property
+    def saved(self) -> Any:  # noqa: ANN401
+        """What this delivery or an earlier one has last saved; None at first."""
+        return value_in(raw_saved_of(self))
+
+    def save(self, value: object) -> Awaitable[None]:
+        """Stores the job's progress, as JSON of up to 8 KiB, and extends the job's time. In an `async` handler, await it.
+
+        It returns once the value is on disk, and waits out an outage. The value survives retries and a killed worker, and `state` and
+        `watch` show it. Raises `JobLost` if the job is no longer this worker's.
+        """
+        encoded = checked_json(value)
+        vars(self)["_saved"] = encoded
+        return save_by(vars(self).get("_send_save"), encoded)
+
+    def __getstate__(self) -> dict[str, Any]:
+        # A copy in another process has no worker.
+        return vars(self) | {"_send_save": _refuse_save}
+
 
 @dataclass(frozen=True)
 class TypedJob(Job, TypedEntry[_T_co]):
@@ -80,6 +101,21 @@ class Snooze(Exception):
     def __init__(self, delay: Seconds) -> None:
         super().__init__(delay)
         self.delay_ms = min(ms(delay), _DELAY_MS_MAX)
+
+
+def _refuse_save(_: object) -> None:
+    raise RuntimeError("a copy of a job can't save; only the job that the handler has got can")
+
+
+def raw_saved_of(job: Job) -> bytes | None:
+    return vars(job).get("_saved")
+
+
+def prepare_saving(job: Job, delivery: groups_pb2.Delivery, send: SendSave | None) -> None:
+    attributes = vars(job)
+    attributes["_send_save"] = send
+    if delivery.HasField("saved"):
+        attributes["_saved"] = delivery.saved
 
 
 def tell_lost(job: Job, because: LostBecause) -> None:

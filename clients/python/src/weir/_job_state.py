@@ -1,20 +1,16 @@
 """`JobState`: where a job is in its life, and how it has ended. Results are JSON."""
 
 import dataclasses
-import json
-from contextlib import suppress
-from datetime import UTC, date, datetime, timedelta
-from decimal import Decimal
-from enum import Enum
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, cast
-from uuid import UUID
 
 from ._entry import id_of
 from ._errors import JobFailed, NoOutcome, ResultDropped
+from ._json import json_of, value_in
 from ._nodes import log
 from .v1 import groups_pb2
 
-StateName = Literal["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"]
+StateName = Literal["scheduled", "waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"]
 
 _NAMES = {number: cast(StateName, name.removeprefix("JOB_STATE_").lower()) for name, number in groups_pb2.JobState.items() if number}
 
@@ -24,6 +20,7 @@ class JobState:
     """The state of one entry in one group. What doesn't apply to the state is empty, 0 or None."""
 
     id: str
+    """Empty while the job is scheduled, and for a request id that is unknown."""
     name: StateName
     waits_for: str = ""
     """What holds a waiting job: `resume`, `job`, `consumer`, `rate`, `place` or `turn`."""
@@ -32,7 +29,7 @@ class JobState:
     consumer: str = ""
     deliveries: int = 0
     due_in: float = 0
-    """The seconds until a retry."""
+    """The seconds until a retry, or until a scheduled job is due."""
     snoozed: bool = False
     """The job is retrying because its worker has put it off, and not because it has failed."""
     reason: str = ""
@@ -41,6 +38,9 @@ class JobState:
     raw_result: bytes | None = None
     result_dropped: bool = False
     """The job is done, but its result was too large or no JSON, or the cluster had no room for it."""
+    raw_saved: bytes | None = None
+    scheduled_name: str = ""
+    """The name for `unschedule`."""
 
     @property
     def has_ended(self) -> bool:
@@ -58,16 +58,17 @@ class JobState:
             raise JobFailed(message) if self.has_ended else NoOutcome(message)
         if self.result_dropped:
             raise ResultDropped(self.id)
-        if self.raw_result is None:
-            return None
-        with suppress(ValueError, RecursionError):
-            return json.loads(self.raw_result)
-        return self.raw_result.decode(errors="replace")
+        return value_in(self.raw_result)
+
+    @property
+    def saved(self) -> Any:  # noqa: ANN401
+        """What a handler has last saved with `job.save`; None if none has, and once the job has ended."""
+        return value_in(self.raw_saved)
 
 
 def state_of(job: groups_pb2.Job) -> JobState:
     return JobState(
-        id=id_of(job.id),
+        id=id_of(job.id) if job.HasField("id") else "",
         name=_NAMES.get(job.state, "unknown"),
         waits_for=job.waits_for,
         blocking_id=id_of(job.blocking_id) if job.HasField("blocking_id") else None,
@@ -79,13 +80,15 @@ def state_of(job: groups_pb2.Job) -> JobState:
         ended_at=datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=job.ended_ms) if job.HasField("ended_ms") else None,
         raw_result=job.result if job.HasField("result") else None,
         result_dropped=job.result_dropped,
+        raw_saved=job.saved if job.HasField("saved") else None,
+        scheduled_name=job.scheduled_name,
     )
 
 
 def result_of(job_id: str, value: object, bytes_max: int) -> groups_pb2.Settlement:
     """The fields of a settlement for what a handler has returned."""
     try:
-        result = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_members_of).encode()
+        result = json_of(value)
     except Exception as error:  # noqa: BLE001 - The work is done, whatever a model's serializer raises.
         return dropped_result(job_id, f"it cannot be stored as JSON: {error}")
     if len(result) > bytes_max:
@@ -96,17 +99,3 @@ def result_of(job_id: str, value: object, bytes_max: int) -> groups_pb2.Settleme
 def dropped_result(job_id: str, cause: str) -> groups_pb2.Settlement:
     log.warning("job %s is done, but its result is dropped: %s", job_id, cause)
     return groups_pb2.Settlement(result_dropped=True)
-
-
-def _members_of(value: object) -> object:
-    if dataclasses.is_dataclass(value):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if dump := getattr(value, "model_dump", None):
-        return dump(mode="json")
-    if isinstance(value, date):
-        return value.isoformat()
-    if isinstance(value, Enum):
-        return value.value
-    if isinstance(value, Decimal | UUID):
-        return str(value)
-    raise TypeError(f"it has a {type(value).__name__}")

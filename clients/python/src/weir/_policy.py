@@ -24,6 +24,8 @@ class Options(TypedDict, total=False):
     max_backlog: int
     priority_by: str
     keep_outcomes: Seconds
+    start_within: Seconds
+    newest_wins: bool
 
 
 # The options whose fields in the messages have other names.
@@ -36,6 +38,7 @@ _FIELDS = {
     "rate": ["rate_deliveries", "rate_window_ms"],
     "max_backlog": ["backlog_max"],
     "keep_outcomes": ["keep_outcomes_ms"],
+    "start_within": ["start_within_ms"],
 }
 
 
@@ -62,11 +65,14 @@ def policy_of(options: Options) -> groups_pb2.Policy:
         deliveries_max=options.get("max_deliver"),
         dead_letter_stream=options.get("dead_letter"),
         protect=options.get("protect", False),
+        start_within_ms=ms(options["start_within"]) if "start_within" in options else None,
         # Unset, they accept what an operator has added.
         controls=controls if controls.ByteSize() else None,
         quotas=quotas if quotas.ByteSize() else None,
         job_options=job_options if job_options.ByteSize() else None,
     )
+    if "newest_wins" in options:
+        policy.newest_wins = options["newest_wins"]
     if not options.get("protect", True):
         policy.no_protect = True
     return policy

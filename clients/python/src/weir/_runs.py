@@ -10,8 +10,10 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import islice
 
+from ._errors import JobLost
 from ._job import Job, LostBecause, Retry, Snooze, settlement_of, tell_lost
 from ._nodes import log
+from ._saving import Save
 from .v1 import groups_pb2
 
 _SETTLEMENTS_MAX = 1000
@@ -66,7 +68,7 @@ class Delivery:
         return self.count > 1 and self.count >= earlier_count
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, weakref_slot=True, eq=False)
 class Run:
     """The handling of one job."""
 
@@ -82,6 +84,9 @@ class Run:
     cancel: Callable[[], object] | None = None
     result: groups_pb2.Settlement | None = None
     """The fields that its acknowledgement gets from what the handler has returned."""
+    saves: tuple[Save, ...] = ()
+    """Those without a result. Only the first is under way, so they keep their order."""
+    saves_count: int = 0
 
     def settlement(self, error: BaseException | None) -> groups_pb2.Settlement:
         settlement = settlement_of(self.delivery.token, error, self.delivery.count, self.delivery.rules)
@@ -94,6 +99,31 @@ class Run:
         tell_lost(self.job, because)
         if cancel := self.cancel:
             cancel()
+        self.refuse_saves()
+
+    def refuse_saves(self) -> None:
+        saves, self.saves = self.saves, ()
+        for save in saves:
+            save.outcome.set_exception(JobLost(self.job.id))
+
+    def next_save(self) -> groups_pb2.Settlement | None:
+        """None while a save is under way, or the token is refused and a newer one may come."""
+        if not self.saves or self.saves[0].is_sent or self.delivery.was_refused:
+            return None
+        self.saves[0].is_sent = True
+        self.saves_count += 1
+        return groups_pb2.Settlement(token=self.delivery.token, action=groups_pb2.SAVE, saved=self.saves[0].value, save_number=self.saves_count)
+
+    def note_save(self, result: int) -> None:
+        if not self.saves:
+            return
+        first = self.saves[0]
+        first.is_sent = False
+        if result == groups_pb2.NOT_SAVED:
+            log.warning("job %s goes on, but its value was not saved: a node is short of memory or disk space", self.job.id)
+        if result != groups_pb2.NOT_YOURS:
+            self.saves = self.saves[1:]
+            first.outcome.set_result(None)
 
 
 Batch = list[tuple[Run, groups_pb2.Settlement]]
@@ -107,6 +137,8 @@ class Runs:
         """No extension is due before this."""
         # Those of `running` that have timed out, and keep only their keys: their outcome, and until when.
         self._overdue: dict[Run, tuple[Retry, float]] = {}
+        # The runs that have saves, oldest first.
+        self._saving: dict[Run, None] = {}
         # The delivery count, the time and the result of each success, by id, until its acknowledgement is confirmed.
         self._unconfirmed: dict[str, tuple[int, float, groups_pb2.Settlement | None]] = {}
 
@@ -130,6 +162,12 @@ class Runs:
         self.running.add(run)
         self.extend_at = min(self.extend_at, delivery.extend_at)
         return True
+
+    def add_save(self, run: Run, save: Save) -> None:
+        run.saves += (save,)
+        self._saving[run] = None
+        if run.is_lost or run not in self.running:
+            run.refuse_saves()
 
     def _earlier_run(self, run: Run) -> Run | None:
         if run.delivery.count == 1:
@@ -189,7 +227,7 @@ class Runs:
             self._unconfirmed[run.job.id] = (run.delivery.count, time.monotonic(), run.result)
 
     def next_batch(self, now: float) -> Batch:
-        """The extensions that are due, and the settlements that fit beside them."""
+        """The extensions that are due, and the saves and settlements that fit beside them."""
         batch: Batch = []
         if self.extend_at <= now:
             for run in [it for it in self.running if it.delivery.extend_at <= now][:_SETTLEMENTS_MAX]:
@@ -197,6 +235,14 @@ class Runs:
                 batch.append((run, groups_pb2.Settlement(token=run.delivery.token, action=groups_pb2.EXTEND)))
             self.extend_at = min((run.delivery.extend_at for run in self.running), default=math.inf)
         count = results_bytes = 0
+        for run in list(self._saving):
+            if run not in self.running:
+                run.refuse_saves()
+            if not run.saves:
+                del self._saving[run]
+            elif len(batch) < _SETTLEMENTS_MAX and results_bytes < _RESULTS_BYTES_MAX and (save := run.next_save()):
+                batch.append((run, save))
+                results_bytes += len(save.saved)
         for run, settlement in self.ended[: _SETTLEMENTS_MAX - len(batch)]:
             count += 1
             if run.result is not None and (results_bytes := results_bytes + len(settlement.result)) >= _RESULTS_BYTES_MAX:
@@ -224,22 +270,25 @@ class Runs:
     def note_result(self, run: Run, settlement: groups_pb2.Settlement, result: int, states: Mapping[str, int], now: float) -> None:
         """`states` has those of the jobs whose tokens were refused, by id."""
         delivery = run.delivery
-        if result == groups_pb2.SETTLED:
+        if settlement.action == groups_pb2.SAVE:
+            run.note_save(result)
+        extends = settlement.action in (groups_pb2.EXTEND, groups_pb2.SAVE)
+        if result in (groups_pb2.SETTLED, groups_pb2.NOT_SAVED):
             if settlement.action == groups_pb2.ACK:
                 self._unconfirmed.pop(run.job.id, None)
-            elif settlement.action == groups_pb2.EXTEND:
+            elif extends:
                 delivery.was_late = delivery.may_have_timed_out(now)
                 delivery.extended_at = now
         elif result == groups_pb2.PARKED:
             log.warning("entry %s will not come again: its group has no policy, or no dead-letter stream", run.job.id)
-        elif settlement.action != groups_pb2.EXTEND:
+        elif not extends:
             if not (run.is_lost or delivery.is_cancelled(states.get(run.job.id), now)):
                 log.warning("entry %s was settled or delivered again meanwhile", run.job.id)
         elif run in self.running and settlement.token == delivery.token:
-            if delivery.was_refused:
-                self._lose_token(run, "cancelled" if delivery.is_cancelled(states.get(run.job.id), now) else "taken")
-            else:
+            if not delivery.was_refused:
                 self._await_newer_delivery(delivery, now)
+            elif settlement.action == groups_pb2.EXTEND:
+                self._lose_token(run, "cancelled" if delivery.is_cancelled(states.get(run.job.id), now) else "taken")
 
     def _await_newer_delivery(self, delivery: Delivery, now: float) -> None:
         delivery.was_refused = True

@@ -6,6 +6,7 @@ from typing import TypedDict
 
 from ._entry import Fields, Seconds, field_messages, ms
 from ._errors import UnknownOutcome
+from ._job_names import job_request
 from ._nodes import Call, Calls
 from ._tracing import Tracing
 from .v1 import streams_pb2
@@ -23,17 +24,22 @@ class When(TypedDict, total=False):
     no_overlap: bool
     name: str
     replace: bool
+    max_wait: Seconds
+    request_id: str | None
+    producer: str
 
 
 def schedule(stream: str, fields: Fields, when: When, timeout: float, tracing: Tracing) -> Calls[str]:
     request = _request(stream, fields, when)
+    is_new = bool(request.request_id or request.wait_ms_max)
+    call = Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout), may_share=True, needs_newest_format=is_new)
     try:
         with tracing.sending(stream, request):
-            yield Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout), may_share=True)
+            scheduled = yield call
     except UnknownOutcome as error:
-        error.metadata["name"] = request.name
+        error.metadata |= {"producer": request.producer, "request_id": request.request_id} if request.request_id else {"name": request.name}
         raise
-    return request.name
+    return str(scheduled.name)
 
 
 def unschedule(stream: str, name: str) -> Calls[bool]:
@@ -51,6 +57,12 @@ def _request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleReq
     request = streams_pb2.ScheduleRequest(
         stream=stream, fields=field_messages(fields), name=when.get("name"), replace=when.get("replace", False)
     )
+    if "max_wait" in when:
+        # 0 would be no limit.
+        request.wait_ms_max = max(ms(when["max_wait"]), 1)
+    if (request_id := when.get("request_id")) is not None:
+        named = job_request(request_id, when.get("producer", "app"))
+        request.producer, request.request_id = named.producer, named.request_id
     if "delay" in when:
         request.delay_ms = ms(when["delay"])
     elif "at" in when:
@@ -63,11 +75,12 @@ def _request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleReq
         repeat.no_overlap = when.get("no_overlap", False)
         request.repeat.CopyFrom(repeat)
     # The others need the caller's name, and the node says so.
-    if not (request.name or request.replace or request.HasField("repeat")):
+    if not (request.name or request.request_id or request.replace or request.HasField("repeat")):
         request.name = secrets.token_hex(16)
     return request
 
 
 def _is_repeatable(request: streams_pb2.ScheduleRequest, timeout: float) -> bool:
     """A name is free again once its entry is due, and a late replacement would undo a newer one."""
-    return not request.replace and (request.HasField("repeat") or request.delay_ms >= (timeout + _LATE_WRITE) * 1000)
+    is_far = request.delay_ms >= (timeout + _LATE_WRITE) * 1000
+    return bool(request.request_id) or (not request.replace and (request.HasField("repeat") or is_far))

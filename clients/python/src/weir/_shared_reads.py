@@ -26,9 +26,14 @@ BATCH_COUNT_MAX = 1000
 # With so many calls under way, further reads gather. With only one, a shard without a leader would hold up all others.
 BATCHES_MAX = 4
 
-SmallRead = reads_pb2.LastEntryRequest | groups_pb2.GetGroupRequest | groups_pb2.GetJobsRequest
+SmallRead = reads_pb2.LastEntryRequest | reads_pb2.GetEntryRequest | groups_pb2.GetGroupRequest | groups_pb2.GetJobsRequest
 
-_FIELD_NAMES = {reads_pb2.LastEntryRequest: "last_entry", groups_pb2.GetGroupRequest: "get_group", groups_pb2.GetJobsRequest: "get_jobs"}
+_FIELD_NAMES = {
+    reads_pb2.LastEntryRequest: "last_entry",
+    reads_pb2.GetEntryRequest: "get_entry",
+    groups_pb2.GetGroupRequest: "get_group",
+    groups_pb2.GetJobsRequest: "get_jobs",
+}
 
 _Outcome = Message | Error | None
 """None for a read that goes alone."""

@@ -64,6 +64,11 @@ class Stream(TypedStream[_T]):
         entry = self._client.last(self.name)
         return self._codec.entry(entry) if entry else None
 
+    def get(self, entry_id: str) -> TypedEntry[_T] | None:
+        """The entry with this id; None if the stream has none."""
+        entry = self._client.get(self.name, entry_id)
+        return self._codec.entry(entry) if entry else None
+
     def follow(self, *, on_invalid: OnInvalid | None = None, **options: Unpack[FollowOptions]) -> Entries[TypedEntry[_T]]:
         """As `read`, but it waits for further entries, with the options of `Client.follow`.
 
@@ -73,4 +78,4 @@ class Stream(TypedStream[_T]):
 
     def group(self, name: str) -> Group[TypedJob[_T]]:
         """A consumer group whose jobs have `data`. It need not exist yet."""
-        return Group(self._client._transport, self.name, name, self._codec.job, self._client._tracing)
+        return Group(self._client._transport, self.name, name, self._codec.job, self._client._tracing, self._codec.field)

@@ -56,7 +56,8 @@ class Transport:
         return drive(calls, self.call)
 
     def call(self, call: Call) -> Any:  # noqa: ANN401
-        if isinstance(call.request, SmallRead) and call.may_share and (response := self.read_shared(call.request)) is not None:
+        may_share = call.may_share and not self._nodes.may_lack_format_for(call)
+        if isinstance(call.request, SmallRead) and may_share and (response := self.read_shared(call.request)) is not None:
             return response
         return drive(self.nodes.attempts(call, time.monotonic() + self.timeout), self.perform)
 

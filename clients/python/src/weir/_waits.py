@@ -1,11 +1,13 @@
-"""What both clients know of a wait for the end of a job, and how the blocking one waits."""
+"""What both clients know of a wait for the end or a change of a job, and how the blocking one waits."""
 
 import math
 import time
+from collections.abc import Generator
 from dataclasses import dataclass, field
+from typing import Any
 
-from ._entry import id_of
-from ._errors import Failure, NoOutcome
+from ._errors import Error, Failure, NoOutcome
+from ._job_names import JobName, shown
 from ._job_state import JobState, state_of
 from ._nodes import FIRST_ATTEMPT, Call, Calls, Nodes, Steps, pauses
 from .v1 import groups_pb2, types_pb2
@@ -16,7 +18,10 @@ FIRST_READ_TIME = 1.0
 # The seconds after which a job is read although a node will report its end.
 READ_AGAIN_AFTER = 5.0
 
-_OPEN = (groups_pb2.JOB_STATE_WAITING, groups_pb2.JOB_STATE_RUNNING, groups_pb2.JOB_STATE_RETRYING, groups_pb2.JOB_STATE_PARKED)
+# The least seconds between two reads of a job that no node can report yet.
+_READ_PAUSE_MIN = 0.05
+
+_CLOSED = (groups_pb2.JOB_STATE_DONE, groups_pb2.JOB_STATE_DEAD, groups_pb2.JOB_STATE_CANCELLED, groups_pb2.JOB_STATE_UNKNOWN)
 
 Names = tuple[str, str]
 """Those of a stream and its group."""
@@ -25,8 +30,11 @@ Names = tuple[str, str]
 @dataclass(slots=True)
 class Wait:
     names: Names
-    id: types_pb2.EntryId
+    job: JobName
+    """A request gives way to the job's id once that is known, since the stream may forget the request."""
     timeout: float | None
+    seen_version: int | None = None
+    """Only a watch has one, and ends each of its waits at another. It begins with 0, which no job has."""
     began: float = field(default_factory=time.monotonic)
 
     @property
@@ -34,16 +42,32 @@ class Wait:
         """The seconds after which its caller gives up, if no read has ended it."""
         return None if self.timeout is None else max(self.timeout, FIRST_READ_TIME)
 
+    @property
+    def id(self) -> types_pb2.EntryId:
+        """Only after `first_reads`."""
+        assert isinstance(self.job, types_pb2.EntryId)
+        return self.job
+
+    @property
+    def needs_read(self) -> bool:
+        """Whether the job must be read before a node can be asked to report it."""
+        return self.seen_version == 0 or isinstance(self.job, groups_pb2.JobRequest)
+
     def left_of(self, seconds: float | None) -> float:
         """What remains of so many seconds since the wait began."""
         return math.inf if seconds is None else self.began + seconds - time.monotonic()
 
     def timeout_error(self) -> TimeoutError:
-        return TimeoutError(f"job {id_of(self.id)} has not ended within {self.timeout} s")
+        return TimeoutError(f"job {shown(self.job)} has not ended within {self.timeout} s")
 
     def state_in(self, job: groups_pb2.Job) -> JobState | None:
         """None if the wait goes on. Raises if its time is over, or no outcome can come."""
-        if job.keeps_outcomes and job.state in _OPEN:
+        if isinstance(self.job, groups_pb2.JobRequest) and job.HasField("id"):
+            self.job = job.id
+        if job.keeps_outcomes and job.state not in _CLOSED:
+            if self.seen_version not in (None, job.version):
+                self.seen_version = job.version
+                return state_of(job)
             if self.left_of(self.timeout) <= 0:
                 raise self.timeout_error()
             return None
@@ -51,14 +75,44 @@ class Wait:
         if state.has_ended:
             return state
         if job.keeps_outcomes:
-            raise NoOutcome(f"the group doesn't have job {state.id}, and has no outcome of it")
+            raise NoOutcome(f"the group doesn't have job {shown(self.job)}, and has no outcome of it")
         raise NoOutcome("the group keeps no outcomes; declare it with `keep_outcomes`")
 
 
-def read_jobs(names: Names, ids: list[types_pb2.EntryId], *, may_share: bool = False) -> Calls[list[groups_pb2.Job]]:
+def read_job(names: Names, name: JobName, *, needs_version: bool = False) -> Calls[groups_pb2.Job]:
+    request = groups_pb2.GetJobsRequest(stream=names[0], group=names[1])
+    if isinstance(name, groups_pb2.JobRequest):
+        request.request.CopyFrom(name)
+    else:
+        request.ids.append(name)
+    is_new = needs_version or request.HasField("request")
+    job: groups_pb2.Job = (yield Call(lambda node: node.groups.GetJobs, request, repeatable=True, may_share=True, needs_newest_format=is_new)).jobs[0]
+    return job
+
+
+def first_reads(wait: Wait) -> Generator[Call | float, Any, JobState | None]:
+    """Reads the job for as long as the wait needs that. Returns the state that ends the wait, if it finds one. A number is a pause."""
+    while wait.needs_read:
+        pause = _READ_PAUSE_MIN
+        try:
+            job = yield from read_job(wait.names, wait.job, needs_version=wait.seen_version is not None)
+        except Error as error:
+            if not error.is_temporary:
+                raise
+            if wait.left_of(wait.time_limit) <= 0:
+                raise wait.timeout_error() from error
+        else:
+            if (state := wait.state_in(job)) is not None or not wait.needs_read:
+                return state
+            pause = max(pause, job.due_in_ms / 1000)
+        yield max(min(pause, READ_AGAIN_AFTER, wait.left_of(wait.timeout)), 0)
+    return None
+
+
+def read_jobs(names: Names, ids: list[types_pb2.EntryId]) -> Calls[list[groups_pb2.Job]]:
     """Reads the states of jobs. The reply may omit the last ids, but never the first."""
     request = groups_pb2.GetJobsRequest(stream=names[0], group=names[1], ids=ids)
-    return list((yield Call(lambda node: node.groups.GetJobs, request, repeatable=True, may_share=may_share)).jobs)
+    return list((yield Call(lambda node: node.groups.GetJobs, request, repeatable=True)).jobs)
 
 
 def long_polls(nodes: Nodes, wait: Wait) -> Steps[JobState]:
@@ -67,7 +121,9 @@ def long_polls(nodes: Nodes, wait: Wait) -> Steps[JobState]:
     next_pauses = pauses()
     while (limit := wait.left_of(wait.time_limit)) > 0:
         seconds = min(max(wait.left_of(wait.timeout), 0), READ_AGAIN_AFTER)
-        request = groups_pb2.WaitForJobRequest(stream=stream, group=group, id=wait.id, wait_ms=math.ceil(seconds * 1000))
+        request = groups_pb2.WaitForJobRequest(
+            stream=stream, group=group, wait_ms=math.ceil(seconds * 1000), seen_version=wait.seen_version, id=wait.id
+        )
         node = nodes.node_for(stream)
         with node.streaming() as connection:
             # A node that waits until the time limit needs a moment for its reply. Without that, it would count as failed.

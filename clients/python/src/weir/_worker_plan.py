@@ -3,16 +3,23 @@
 import inspect
 import math
 import time
+import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, NoReturn
 
-from ._job import Job, job_of, retry_rules_of, unwrapped
+from ._errors import JobLost
+from ._job import Job, job_of, prepare_saving, retry_rules_of, unwrapped
 from ._job_state import dropped_result, result_of
 from ._nodes import log
 from ._runs import Delivery, Run
+from ._saving import Save
 from ._tracing import Tracing
 from .v1 import groups_pb2
+
+QueueSave = Callable[[Run, Save], None]
+"""Any thread may call it."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,8 +41,8 @@ class WorkerPlan:
     def is_async(self) -> bool:
         return any(map(inspect.iscoroutinefunction, (self.handler, type(self.handler).__call__)))
 
-    def runs_of(self, response: groups_pb2.ConsumeResponse | groups_pb2.FetchResponse) -> list[Run]:
-        """It runs the validators of a typed stream, so the caller must hold no lock."""
+    def runs_of(self, response: groups_pb2.ConsumeResponse | groups_pb2.FetchResponse, queue: QueueSave | None = None) -> list[Run]:
+        """It runs the validators of a typed stream, so the caller must hold no lock. Without `queue`, saves stay in their jobs."""
         now = time.monotonic()
         rules = retry_rules_of(response)
         ack_wait = response.ack_wait_ms / 1000 or math.inf
@@ -44,12 +51,14 @@ class WorkerPlan:
         runs = [
             Run(job_of(it), Delivery(it.token, it.deliveries, rules, every, now + every, ack_wait, now), now) for it in response.deliveries
         ]
-        for run in runs:
+        for run, message in zip(runs, response.deliveries, strict=True):
             try:
                 run.job = self.convert(run.job)
             except Exception as error:  # noqa: BLE001 - It is the reason for the retry.
                 log.warning("entry %s does not fit the stream's type: %s", run.job.id, error)
                 run.invalid = error
+            # A strong reference would keep the job in memory until the next garbage collection.
+            prepare_saving(run.job, message, queue and partial(_send_save, queue, weakref.ref(run), run.job.id))
         return runs
 
     def handle(self, runs: list[Run]) -> None:
@@ -89,6 +98,12 @@ class WorkerPlan:
 
     def _work_of(self, runs: list[Run]) -> Job | list[Job]:
         return runs[0].job if self.max_wait is None else [run.job for run in runs]
+
+
+def _send_save(queue: QueueSave, of_job: weakref.ref[Run], job_id: str, save: Save) -> None:
+    if (run := of_job()) is None or run.is_lost:
+        raise JobLost(job_id)
+    queue(run, save)
 
 
 def _finished(returned: object) -> object:

@@ -16,12 +16,13 @@ import grpc
 from ._batches import Batches
 from ._consume_call import ConsumeCall, OnResults, SendRequest
 from ._entry import id_message, id_of
-from ._errors import Error, UnknownOutcome
+from ._errors import Error, UnknownOutcome, format_too_old
 from ._handlers import Handlers
 from ._job import Reject, Retry, Snooze, is_failure
 from ._node import MESSAGE_BYTES_MAX, Node
 from ._nodes import Call, Calls, Nodes, log
 from ._runs import Batch, Interrupted, Run, Runs
+from ._saving import Save
 from ._silence import HEARTBEAT_MS, Silence
 from ._waits import read_jobs
 from ._worker_plan import WorkerPlan
@@ -65,6 +66,8 @@ class WorkerState:
         # The settlements that are under way. They stay counted after a failure.
         self._unanswered_count = 0
         self._error: Exception | None = None
+        # Whether the cluster's format has saved values, as the last delivery has said.
+        self._can_save = False
         self.is_stopping = False
         self.is_receiving = True
         self.is_settling = True
@@ -117,7 +120,8 @@ class WorkerState:
     def _free_count(self) -> int:
         return 0 if self.is_stopping else max(self._plan.concurrency - self._runs.places_count, 0)
 
-    def accept(self, runs: list[Run]) -> None:
+    def accept(self, runs: list[Run], *, can_save: bool) -> None:
+        self._can_save = can_save
         calls = []
         for run in filter(self._runs.take, runs):
             if self.is_stopping:
@@ -131,6 +135,12 @@ class WorkerState:
         if calls:
             self._handlers.begin(calls)
         self._begin_due_batch()
+
+    def queue_save(self, run: Run, save: Save) -> None:
+        if self._can_save:
+            self._runs.add_save(run, save)
+        else:
+            save.outcome.set_exception(format_too_old())
 
     def revoke(self, tokens: Sequence[str]) -> None:
         self._runs.revoke(set(tokens), time.monotonic())

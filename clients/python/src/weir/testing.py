@@ -13,7 +13,8 @@ from typing import Any, TypeVar, overload
 from . import aio
 from ._entry import bytes_of
 from ._group import Group
-from ._job import Job, Reject, Retry, Snooze, TypedJob
+from ._job import Job, Reject, Retry, Snooze, TypedJob, prepare_saving, raw_saved_of
+from ._json import json_of
 from ._nodes import Call
 from ._payload import codec_of
 from ._runs import Run
@@ -54,11 +55,13 @@ def temporary_server() -> Iterator[Server]:
             process.terminate()
 
 
-def make_job(data: _T, *, id: str = "1-0", deliveries: int = 1) -> TypedJob[_T]:
-    """A job for a handler, without a server. `data` is that of a typed stream, or a dict of fields."""
+def make_job(data: _T, *, id: str = "1-0", deliveries: int = 1, saved: object = None) -> TypedJob[_T]:
+    """A job for a handler, without a server. `data` is that of a typed stream, or a dict of fields. What it saves stays in `job.saved`."""
     model: type = type(data)
     fields = data if isinstance(data, Mapping) else codec_of(model).encode(data)
-    return TypedJob(id, tuple((name.encode(), bytes_of(name, value)) for name, value in fields.items()), deliveries, data=data)
+    job = TypedJob(id, tuple((name.encode(), bytes_of(name, value)) for name, value in fields.items()), deliveries, data=data)
+    prepare_saving(job, groups_pb2.Delivery(saved=None if saved is None else json_of(saved)), None)
+    return job
 
 
 @overload
@@ -120,7 +123,9 @@ def _steps_until_empty(plan: WorkerPlan) -> Generator[Call | Run, Any, int]:
             yield run
         except (Retry, Reject, Snooze) as request:
             outcome = request
-        settle = groups_pb2.SettleRequest(stream=plan.stream, group=plan.group, settlements=[run.settlement(outcome)])
+        saved = raw_saved_of(run.job)
+        saves = [] if saved is None else [groups_pb2.Settlement(token=run.delivery.token, action=groups_pb2.SAVE, saved=saved)]
+        settle = groups_pb2.SettleRequest(stream=plan.stream, group=plan.group, settlements=[*saves, run.settlement(outcome)])
         yield Call(lambda node: node.groups.Settle, settle, repeatable=True)
         count += 1
     return count

@@ -16,7 +16,7 @@ use crate::answer::{Outcome, ProposeError};
 /// What a blocked client waits for.
 #[derive(Clone, Debug)]
 pub struct Wait {
-    /// A [`Query::Read`] whose places are ids, a [`Query::WouldDeliver`], or a [`Query::Jobs`].
+    /// A [`Query::Read`] whose places are ids, a [`Query::WouldDeliver`], or a query for jobs by id.
     pub query: Query,
     /// The standing read: the read that the client would send when it is woken, and that the leader
     /// may propose on its behalf instead. `None` if the client only wants a hint.

@@ -66,7 +66,7 @@ const TABLE: &[(&str, Permission, &str)] = &[
          zscan"),
     ("read stream fast", Permission::ANY, "xlen"),
     ("read stream slow", Permission::READ,
-        "xgroup|getpolicy xgroup|holds xgroup|reasons \
+        "xgroup|getpolicy xgroup|holds xgroup|jobs xgroup|reasons \
          xinfo|consumers xinfo|groups xinfo|stream xpending xrange \
          xrevrange xscheduled"),
     ("read stream slow blocking", Permission::READ, "xgroup|state xread"),
@@ -108,10 +108,11 @@ const TABLE: &[(&str, Permission, &str)] = &[
     ("write stream fast", Permission::WRITE,
         "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xextend xnack xschedule xsetid \
          xunschedule"),
-    ("write stream slow", Permission::BOTH, "xgroup|redrive"),
+    ("write stream slow", Permission::BOTH, "xgroup|canceljobs xgroup|redrive xgroup|redrivejobs"),
     ("write stream slow", Permission::WRITE,
         "xaddall xaddmulti xgroup|cancel xgroup|complete xgroup|create xgroup|createconsumer \
-         xgroup|delconsumer xgroup|destroy xgroup|pause xgroup|resume xgroup|setid xgroup|setpolicy xtrim"),
+         xgroup|delconsumer xgroup|destroy xgroup|pause xgroup|resume xgroup|save xgroup|setid \
+         xgroup|setpolicy xtrim"),
     ("write stream slow blocking", Permission::READ, "xreadgroup"),
     ("write string fast", Permission::BOTH, "decr decrby getdel getex getset incr incrby"),
     ("write string fast", Permission::WRITE, "append delex setnx"),
@@ -125,11 +126,16 @@ const RELATIVES: &[(&str, &str)] = &[
     ("xaddmulti", "xadd"),
     ("xextend", "xclaim"),
     ("xgroup|cancel", "xack"),
+    ("xgroup|canceljobs", "xgroup|cancel"),
+    ("xgroup|canceljobs", "xack"),
     ("xgroup|complete", "xack"),
     ("xgroup|holds", "xrange"),
+    ("xgroup|jobs", "xrange"),
     ("xgroup|pause", "xgroup|setpolicy"),
     ("xgroup|reasons", "xpending"),
+    ("xgroup|redrivejobs", "xgroup|redrive"),
     ("xgroup|resume", "xgroup|setpolicy"),
+    ("xgroup|save", "xack"),
     ("xgroup|state", "xpending"),
     ("xschedule", "xadd"),
     ("xscheduled", "xrange"),

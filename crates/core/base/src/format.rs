@@ -76,6 +76,14 @@ pub enum Feature {
     Erasure,
     /// A query tells what other limits would remove from a stream.
     Forecasts,
+    /// A job can have a saved value, and a watch can follow its changes.
+    SavedValues,
+    /// A policy can have STARTWITHIN or NEWESTWINS.
+    SelfEndingJobs,
+    /// A job can be named by its request id.
+    JobsByRequest,
+    /// A scheduled entry that is replaced again and again can have a longest wait.
+    LongestWaits,
 }
 
 impl Feature {
@@ -114,7 +122,11 @@ impl Feature {
             | Self::ComparedRequests
             | Self::FreedKeys
             | Self::Erasure
-            | Self::Forecasts => const { Format::supported(18) },
+            | Self::Forecasts
+            | Self::SavedValues
+            | Self::SelfEndingJobs
+            | Self::JobsByRequest
+            | Self::LongestWaits => const { Format::supported(18) },
         }
     }
 }

@@ -86,6 +86,9 @@ bugs! {
     AppendOvertakesWrite "append-overtakes-write" "an append starts while an earlier write of its connection to another shard is pending"
     CancelledDelivered "cancelled-delivered" "a job that was cancelled before its group reached it is delivered"
     OutcomeMissing "outcome-missing" "a job that becomes a dead letter gets no outcome"
+    StaleValueSaved "stale-value-saved" "a worker that has lost its job can still save a value"
+    LateDelivered "late-delivered" "a job that waits for its key is delivered although its time to start is over"
+    NewestReplaced "newest-replaced" "the newest waiting job of a key is replaced instead of an older one"
 }
 
 #[cfg(feature = "planted")]

@@ -106,6 +106,7 @@ fn step_of(
         }
         Parser::Read(parse) => Step::Query(parse(words)?),
         Parser::ReadStreams(parse) => Step::Query(parse(words)?.0),
+        Parser::Select(_) => return Err(SyntaxError::CallNotAllowed),
         Parser::ReadGroup(parse) => {
             Step::Command(Command::Delivery(DeliveryCommand::Read(parse(words)?.0)))
         }
@@ -114,6 +115,7 @@ fn step_of(
                 "XSCHEDULE" => xschedule::schedule_in(script.edition, words)?,
                 "XNACK" => xnack::parse_in(script.edition, words)?,
                 "SETPOLICY" => xgroup_policy::set_in(script.edition, words)?,
+                "REDRIVE" => xgroup_policy::redrive_in(script.edition, words)?,
                 _ => parse(words)?,
             };
             check_entry_size(&command, bytes_max)?;

@@ -28,6 +28,7 @@ pub mod xgroup;
 pub(crate) mod xgroup_jobs;
 pub(crate) mod xgroup_pause;
 pub mod xgroup_policy;
+pub mod xgroup_selections;
 pub mod xinfo;
 pub mod xlen;
 pub(crate) mod xnack;

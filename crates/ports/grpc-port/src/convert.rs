@@ -5,8 +5,10 @@ use base::{EntryId, Format};
 use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::CallFailure;
+use port_common::search::{Conditions, Matching};
 use streams::Texts;
 use streams::command::{Add, AddId, Command, Keep, Producer, References, Trim};
+use streams::jobs::JobRequest;
 use streams::policy::Retention;
 use streams::reply::Entry;
 use weir_proto::v1;
@@ -82,6 +84,46 @@ pub(super) fn producer(
             Err(CallFailure::invalid("PRODUCER_INCOMPLETE", message))
         }
     }
+}
+
+/// `None` if both texts are empty.
+pub(super) fn job_request(
+    name: String,
+    request_id: String,
+) -> Result<Option<JobRequest>, CallFailure> {
+    Ok(producer(name, request_id, AddId::Auto)?.map(|it| JobRequest::new(it.name, it.id)))
+}
+
+/// Refuses a request with more than `count_max` of these `items`.
+pub(super) fn check_count(
+    count: usize,
+    count_max: usize,
+    items: &str,
+    reason: &'static str,
+) -> Result<(), CallFailure> {
+    if count > count_max {
+        return Err(CallFailure::invalid(
+            reason,
+            format!("a request may have at most {count_max} {items}"),
+        ));
+    }
+    Ok(())
+}
+
+pub(super) fn required_id(id: Option<v1::EntryId>) -> Result<EntryId, CallFailure> {
+    id.map(entry_id).ok_or_else(|| CallFailure::invalid("NO_ID", "`id` is missing"))
+}
+
+/// The entries that these fields of a request select.
+pub(super) fn matching(
+    after: Option<v1::EntryId>,
+    end: Option<v1::EntryId>,
+    filter: &str,
+    having: &str,
+) -> Matching {
+    let start = after.map_or(EntryId::MIN, |id| entry_id(id).next().unwrap_or(EntryId::MAX));
+    let conditions = Conditions::new(filter.as_bytes(), having.as_bytes());
+    Matching { ids: start..=end.map_or(EntryId::MAX, entry_id), conditions }
 }
 
 /// Copies a request's `answered` into its producer. Fails if `answered` is set and the request id is not a
@@ -171,10 +213,6 @@ pub(super) fn message_bytes_max(requested: u64, default: usize) -> usize {
 /// The number of items in a page of a list.
 pub(super) fn page_size(requested: u32) -> u64 {
     u64::from(if requested == 0 { ITEMS_MAX } else { requested.min(ITEMS_MAX) })
-}
-
-pub(super) fn bad_page_token() -> CallFailure {
-    CallFailure::invalid("BAD_PAGE_TOKEN", "`page_token` is not from this method")
 }
 
 pub(super) fn retention(v1::Retention { age_ms, bytes, entries }: v1::Retention) -> Retention {

@@ -1,11 +1,9 @@
 //! `Erase` and `Vacuum`.
 
-use base::EntryId;
 use port_common::checks::at_most;
 use port_common::deadline::Deadline;
 use port_common::erase::{Counts, EraseCall, Position, Wanted};
 use port_common::failure::CallFailure;
-use port_common::search::Selection;
 use shard_api::{Management, NodeVacuum, VacuumId, VacuumStage};
 use weir_proto::v1;
 
@@ -24,19 +22,17 @@ impl StreamsService {
     ) -> Result<v1::EraseResponse, CallFailure> {
         at_most("the number of `ids`", request.ids.len() as u64, IDS_MAX)?;
         let ids = request.ids.into_iter().map(convert::entry_id).collect();
-        let start = request.after.map(|id| convert::entry_id(id).next().unwrap_or(EntryId::MAX));
-        let range = (start, request.end.map(convert::entry_id));
-        let selection =
-            Selection { containing: &request.filter, having: &request.having, until: "" };
+        let matching =
+            convert::matching(request.after, request.end, &request.filter, &request.having);
         let call = EraseCall {
             backend: &self.backend,
             key: convert::key_with_bytes_twin(request.stream, request.stream_bytes)?,
-            wanted: Wanted::new(ids, range, selection)?,
+            wanted: Wanted::new(ids, matching)?,
             removes_unmatched: request.remove_unmatched_results,
             is_dry_run: request.dry_run,
             deadline,
         };
-        let from = Position::decode(&request.page_token).ok_or_else(convert::bad_page_token)?;
+        let from = Position::decode(&request.page_token).ok_or_else(CallFailure::bad_page_token)?;
         let (Counts { entries, dead_letters, scheduled, results, unmatched_results }, next) =
             call.run(from).await?;
         let next_page_token = next.as_ref().map(Position::encode).unwrap_or_default();

@@ -9,6 +9,7 @@ mod manage;
 mod messages;
 mod pending;
 mod policy;
+mod selected;
 
 use std::mem::take;
 use std::sync::Arc;
@@ -91,9 +92,9 @@ impl GroupsService {
         backend: Backend,
         request: v1::GetJobsRequest,
     ) -> Result<v1::GetJobsResponse, CallFailure> {
-        let v1::GetJobsRequest { stream, stream_bytes, group, group_bytes, ids } = request;
+        let v1::GetJobsRequest { stream, stream_bytes, group, group_bytes, ids, request } = request;
         let group = messages::call(backend, (stream, stream_bytes), (group, group_bytes), None)?;
-        jobs::get(group, ids).await
+        jobs::get(group, ids, request).await
     }
 
     /// `CancelJob`, for a call of its own or one of `CallMany`.
@@ -102,10 +103,11 @@ impl GroupsService {
         request: v1::CancelJobRequest,
         deadline: Option<Deadline>,
     ) -> Result<v1::Job, CallFailure> {
-        let v1::CancelJobRequest { stream, stream_bytes, group, group_bytes, id, reason } = request;
+        let v1::CancelJobRequest { stream, stream_bytes, group, group_bytes, id, reason, request } =
+            request;
         let group =
             messages::call(backend, (stream, stream_bytes), (group, group_bytes), deadline)?;
-        jobs::cancel(group, id, &reason).await
+        jobs::cancel(group, jobs::name(id, request)?, &reason).await
     }
 
     /// One wait of `WaitForJobs`.
@@ -114,9 +116,9 @@ impl GroupsService {
         wait: v1::JobWait,
         reads: Arc<Semaphore>,
     ) -> Result<v1::Job, CallFailure> {
-        let v1::JobWait { stream, stream_bytes, group, group_bytes, id, .. } = wait;
+        let v1::JobWait { stream, stream_bytes, group, group_bytes, id, seen_version, .. } = wait;
         let group = messages::call(backend, (stream, stream_bytes), (group, group_bytes), None)?;
-        jobs::watch(group, id, &reads).await
+        jobs::watch(group, id, seen_version, &reads).await
     }
 
     /// `Consume`, for requests from any source.
@@ -247,7 +249,7 @@ impl Groups for GroupsService {
 
     async fn redrive(&self, request: Request<v1::RedriveRequest>) -> Answer<v1::RedriveResponse> {
         let (group, request) = open!(self, request);
-        Ok(Response::new(pending::redrive(group, request).await?))
+        Ok(Response::new(selected::redrive(group, request).await?))
     }
 
     async fn get_jobs(&self, request: Request<v1::GetJobsRequest>) -> Answer<v1::GetJobsResponse> {
@@ -263,6 +265,22 @@ impl Groups for GroupsService {
         let backend = self.backend.of(&request);
         let deadline = Deadline::of(&request);
         Ok(Response::new(Self::cancel(backend, request.into_inner(), deadline).await?))
+    }
+
+    async fn list_jobs(
+        &self,
+        request: Request<v1::ListJobsRequest>,
+    ) -> Answer<v1::ListJobsResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(selected::list(group, request).await?))
+    }
+
+    async fn cancel_jobs(
+        &self,
+        request: Request<v1::CancelJobsRequest>,
+    ) -> Answer<v1::CancelJobsResponse> {
+        let (group, request) = open!(self, request);
+        Ok(Response::new(selected::cancel(group, request).await?))
     }
 
     type ConsumeStream = Responses<v1::ConsumeResponse>;

@@ -113,6 +113,8 @@ pub(super) const METHODS: &[Method] = &[
     reads(Groups, "GetJobs", Permission(Operation::GetJobs)),
     reads(Groups, "WaitForJob", Permission(Operation::GetJobs)).waiting(),
     writes(Groups, "CancelJob", Permission(Operation::CancelJob)),
+    reads(Groups, "ListJobs", Permission(Operation::GetJobs)),
+    writes(Groups, "CancelJobs", Permission(Operation::CancelJob)),
     // Each read or write of these two gets a permit of its own.
     reads(Reads, "ReadMany", Login),
     writes(Calls, "CallMany", Login).waiting().when_cut_off(Ends),

@@ -11,6 +11,7 @@ use port_common::follower::{Follower, News, Start};
 use port_common::range::{Cursor, Page};
 use port_common::search::{Search, Selection};
 use shard_api::ReplyRoom;
+use streams::reply::Entry;
 use tonic::Status;
 use weir_proto::{Message, v1};
 
@@ -334,4 +335,14 @@ pub(super) async fn last(
     let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
     let newest = Cursor::back_from(key, None).at_most(1).read(backend).await?.pop();
     Ok(v1::LastEntryResponse { entry: newest.and_then(convert::entry_message) })
+}
+
+pub(super) async fn get(
+    backend: &Backend,
+    request: v1::GetEntryRequest,
+) -> Result<v1::GetEntryResponse, CallFailure> {
+    let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+    let id = convert::required_id(request.id)?;
+    let fields = backend.entry(&key, id).await?;
+    Ok(v1::GetEntryResponse { entry: convert::entry_message(Entry { id, fields }) })
 }

@@ -20,7 +20,7 @@ use weir_proto::v1::reads_server::Reads;
 use super::auth::caller_of;
 use super::groups::GroupsService;
 use super::limits::{READ_RESULTS_BYTES, READS_MAX};
-use super::{leaders, range, streams, tonic_errors};
+use super::{convert, leaders, range, streams, tonic_errors};
 
 /// The implementation of `weir.v1.Reads`. The gRPC server calls it, and the simulation calls it directly.
 #[derive(Clone)]
@@ -88,6 +88,9 @@ impl ReadsService {
             Read::LastEntry(it) => {
                 Outcome::LastEntry(range::last(&backend(Operation::Range)?, it).await?)
             }
+            Read::GetEntry(it) => {
+                Outcome::GetEntry(range::get(&backend(Operation::Range)?, it).await?)
+            }
             Read::Describe(it) => {
                 Outcome::Describe(streams::describe(&backend(Operation::Describe)?, it).await?)
             }
@@ -105,20 +108,17 @@ impl ReadsService {
 }
 
 pub(super) fn checked(reads: Vec<v1::Read>) -> Result<Vec<Read>, CallFailure> {
-    if reads.len() > READS_MAX {
-        let message = format!("a request may have at most {READS_MAX} reads");
-        return Err(CallFailure::invalid("TOO_MANY_READS", message));
-    }
+    convert::check_count(reads.len(), READS_MAX, "reads", "TOO_MANY_READS")?;
     let reads: Option<_> = reads.into_iter().map(|it| it.read).collect();
     reads.ok_or_else(|| CallFailure::invalid("NO_READ", "a read is empty, or of an unknown kind"))
 }
 
 pub(super) fn slot_of(read: &Read) -> SlotId {
-    match read {
-        Read::LastEntry(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
-        Read::Describe(it) => leaders::slot_of_either(&it.stream_text, &it.stream),
-        Read::CountEntries(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
-        Read::GetGroup(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
-        Read::GetJobs(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
-    }
+    let (Read::LastEntry(v1::LastEntryRequest { stream, stream_bytes })
+    | Read::GetEntry(v1::GetEntryRequest { stream, stream_bytes, .. })
+    | Read::Describe(v1::DescribeRequest { stream_text: stream, stream: stream_bytes, .. })
+    | Read::CountEntries(v1::CountEntriesRequest { stream, stream_bytes, .. })
+    | Read::GetGroup(v1::GetGroupRequest { stream, stream_bytes, .. })
+    | Read::GetJobs(v1::GetJobsRequest { stream, stream_bytes, .. })) = read;
+    leaders::slot_of_either(stream, stream_bytes)
 }

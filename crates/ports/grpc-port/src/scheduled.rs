@@ -3,10 +3,12 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use port_common::backend::Backend;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use port_common::{append, token};
 use streams::command::{Command, ScheduleCommand};
+use streams::jobs::JobRequest;
 use streams::limits::REPEAT_MS_MIN;
 use streams::schedule::{Cron, Naming, Repeat, Schedule, Scheduled, ScheduledPage, When};
 use weir_proto::v1::schedule_request::Due;
@@ -14,50 +16,51 @@ use weir_proto::{Message, v1};
 
 use super::convert;
 use super::limits::PAGE_BYTES;
-use super::streams::StreamsService;
 
-impl StreamsService {
-    pub(super) async fn add_scheduled(
-        &self,
-        request: v1::ScheduleRequest,
-        deadline: Option<Deadline>,
-    ) -> Result<v1::ScheduleResponse, CallFailure> {
-        let schedule = Schedule {
-            key: convert::key_with_bytes_twin(request.stream, request.stream_bytes)?,
-            no_overlap: matches!(&request.due, Some(Due::Repeat(repeat)) if repeat.no_overlap),
-            when: when(request.due)?,
-            naming: naming(name(request.name, request.name_bytes)?, request.replace)?,
-            fields: convert::fields(request.fields, request.fields_text, self.entry_bytes_max)?,
-        };
-        let name = append::schedule(&self.backend, schedule, deadline).await?;
-        let (name, name_bytes) = convert::text_or_bytes(name);
-        Ok(v1::ScheduleResponse { name, name_bytes })
-    }
+pub(super) async fn add(
+    backend: &Backend,
+    request: v1::ScheduleRequest,
+    entry_bytes_max: usize,
+    deadline: Option<Deadline>,
+) -> Result<v1::ScheduleResponse, CallFailure> {
+    let schedule = Schedule {
+        key: convert::key_with_bytes_twin(request.stream, request.stream_bytes)?,
+        no_overlap: matches!(&request.due, Some(Due::Repeat(repeat)) if repeat.no_overlap),
+        when: when(request.due)?,
+        naming: naming(
+            name(request.name, request.name_bytes)?,
+            request.replace,
+            request.wait_ms_max,
+            convert::job_request(request.producer, request.request_id)?,
+        )?,
+        fields: convert::fields(request.fields, request.fields_text, entry_bytes_max)?,
+    };
+    let name = append::schedule(backend, schedule, deadline).await?;
+    let (name, name_bytes) = convert::text_or_bytes(name);
+    Ok(v1::ScheduleResponse { name, name_bytes })
+}
 
-    pub(super) async fn remove_scheduled(
-        &self,
-        request: v1::UnscheduleRequest,
-        deadline: Option<Deadline>,
-    ) -> Result<v1::UnscheduleResponse, CallFailure> {
-        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        let name = name(request.name, request.name_bytes)?;
-        let name = name.ok_or_else(|| CallFailure::invalid("NO_NAME", "`name` is empty"))?;
-        let removed = self
-            .backend
-            .count(Command::Schedule(ScheduleCommand::Remove { key, name }), deadline)
-            .await?;
-        Ok(v1::UnscheduleResponse { existed: removed > 0 })
-    }
+pub(super) async fn remove(
+    backend: &Backend,
+    request: v1::UnscheduleRequest,
+    deadline: Option<Deadline>,
+) -> Result<v1::UnscheduleResponse, CallFailure> {
+    let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+    let name = name(request.name, request.name_bytes)?;
+    let name = name.ok_or_else(|| CallFailure::invalid("NO_NAME", "`name` is empty"))?;
+    let removed =
+        backend.count(Command::Schedule(ScheduleCommand::Remove { key, name }), deadline).await?;
+    Ok(v1::UnscheduleResponse { existed: removed > 0 })
+}
 
-    pub(super) async fn scheduled_page(
-        &self,
-        request: v1::ListScheduledRequest,
-    ) -> Result<v1::ListScheduledResponse, CallFailure> {
-        let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
-        let after = position(&request.page_token)?;
-        let count = convert::page_size(request.page_size);
-        Ok(response(self.backend.scheduled(&key, after, count).await?))
-    }
+pub(super) async fn page(
+    backend: &Backend,
+    request: v1::ListScheduledRequest,
+) -> Result<v1::ListScheduledResponse, CallFailure> {
+    let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
+    let after = position(&request.page_token)?;
+    let count = convert::page_size(request.page_size);
+    Ok(response(backend.scheduled(&key, after, count).await?))
 }
 
 fn when(due: Option<Due>) -> Result<When, CallFailure> {
@@ -88,12 +91,26 @@ fn name(text: String, bytes: Bytes) -> Result<Option<Bytes>, CallFailure> {
     Ok((!name.is_empty()).then_some(name))
 }
 
-fn naming(name: Option<Bytes>, replace: bool) -> Result<Naming, CallFailure> {
-    match (name, replace) {
-        (None, false) => Ok(Naming::Made),
-        (None, true) => Err(CallFailure::invalid("NO_NAME", "`replace` needs a `name`")),
-        (Some(name), false) => Ok(Naming::Given(name)),
-        (Some(name), true) => Ok(Naming::Replacing(name)),
+fn naming(
+    name: Option<Bytes>,
+    replace: bool,
+    wait_ms_max: u64,
+    request: Option<JobRequest>,
+) -> Result<Naming, CallFailure> {
+    match (name, replace, wait_ms_max, request) {
+        (_, false, 1.., _) => {
+            Err(CallFailure::invalid("NO_REPLACE", "a longest wait needs `replace`"))
+        }
+        (None, true, ..) => Err(CallFailure::invalid("NO_NAME", "`replace` needs a `name`")),
+        (Some(_), .., Some(_)) => {
+            let message = "a request id names its entry, so the request can't have a `name`";
+            Err(CallFailure::invalid("NAME_BESIDE_REQUEST", message))
+        }
+        (None, false, 0, None) => Ok(Naming::Made),
+        (None, false, 0, Some(request)) => Ok(Naming::Request(request.scheduled_name)),
+        (Some(name), false, 0, None) => Ok(Naming::Given(name)),
+        (Some(name), true, 0, None) => Ok(Naming::Replacing(name)),
+        (Some(name), true, wait_ms_max, None) => Ok(Naming::Debouncing { name, wait_ms_max }),
     }
 }
 
@@ -102,7 +119,7 @@ fn position(token: &[u8]) -> Result<Option<EntryId>, CallFailure> {
     if token.is_empty() {
         return Ok(None);
     }
-    let [ms, seq] = token::numbers(token).ok_or_else(convert::bad_page_token)?;
+    let [ms, seq] = token::numbers(token).ok_or_else(CallFailure::bad_page_token)?;
     Ok(Some(EntryId::new(ms, seq)))
 }
 

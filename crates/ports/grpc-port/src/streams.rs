@@ -23,7 +23,7 @@ use super::framing::{BodySlot, Responses, respond};
 use super::heartbeat::Heartbeats;
 use super::leaders::{self, slot_of_either};
 use super::options::Options;
-use super::{append_many, convert, defaults, list, range};
+use super::{append_many, convert, defaults, list, range, scheduled};
 use crate::tokens;
 
 /// The implementation of `weir.v1.Streams`. The gRPC server calls it, and the simulation calls it
@@ -170,7 +170,9 @@ impl Streams for StreamsService {
     ) -> Result<Response<v1::ScheduleResponse>, Status> {
         let deadline = Deadline::of(&request);
         let slot = slot_of_either(&request.get_ref().stream, &request.get_ref().stream_bytes);
-        let response = self.of(&request).add_scheduled(request.into_inner(), deadline).await?;
+        let backend = self.of(&request).backend;
+        let response =
+            scheduled::add(&backend, request.into_inner(), self.entry_bytes_max, deadline).await?;
         Ok(leaders::response(&self.backend.shards, slot, response))
     }
 
@@ -179,14 +181,16 @@ impl Streams for StreamsService {
         request: Request<v1::UnscheduleRequest>,
     ) -> Result<Response<v1::UnscheduleResponse>, Status> {
         let deadline = Deadline::of(&request);
-        Ok(Response::new(self.of(&request).remove_scheduled(request.into_inner(), deadline).await?))
+        let backend = self.of(&request).backend;
+        Ok(Response::new(scheduled::remove(&backend, request.into_inner(), deadline).await?))
     }
 
     async fn list_scheduled(
         &self,
         request: Request<v1::ListScheduledRequest>,
     ) -> Result<Response<v1::ListScheduledResponse>, Status> {
-        Ok(Response::new(self.of(&request).scheduled_page(request.into_inner()).await?))
+        let backend = self.of(&request).backend;
+        Ok(Response::new(scheduled::page(&backend, request.into_inner()).await?))
     }
 
     type RangeStream = Responses<v1::RangeResponse>;

@@ -12,7 +12,7 @@ use streams::schedule::{Naming, Schedule};
 use super::backend::Backend;
 use super::checks;
 use super::deadline::Deadline;
-use super::failure::CallFailure;
+use super::failure::{CallFailure, Code, REQUEST_ID_REUSED, SCHEDULED_DIFFERS};
 use super::limits::ITEMS_MAX;
 use crate::entry_json::{self, WithoutPosition};
 
@@ -82,7 +82,7 @@ pub struct RequestName {
 }
 
 /// The request id of a request with one entry. Each request has a producer of its own.
-const SINGLE_ID: Bytes = Bytes::from_static(b"0");
+pub const SINGLE_ID: Bytes = Bytes::from_static(b"0");
 
 impl RequestName {
     fn with_id(&self, id: Bytes, entries: &[Texts], format: Format) -> Producer {
@@ -153,7 +153,25 @@ pub async fn schedule(
     if schedule.when.repeat().is_some() && schedule.naming == Naming::Made {
         return Err(CallFailure::invalid("NO_NAME", "`repeat` needs a `name`"));
     }
-    match backend.write(Command::Schedule(ScheduleCommand::Add(schedule)), deadline).await? {
+    let is_request = matches!(schedule.naming, Naming::Request(_));
+    if schedule.when.repeat().is_some()
+        && (is_request || matches!(schedule.naming, Naming::Debouncing { .. }))
+    {
+        let message = "an entry that repeats can have neither a request id nor a longest wait";
+        return Err(CallFailure::invalid("BAD_REPEAT", message));
+    }
+    let reused = |failure: CallFailure| match failure.reason() {
+        SCHEDULED_DIFFERS if is_request => {
+            let message = "this request id has already scheduled another entry; give each request an id of its own";
+            CallFailure::refused(Code::FailedPrecondition, REQUEST_ID_REUSED, message)
+        }
+        _ => failure,
+    };
+    match backend
+        .write(Command::Schedule(ScheduleCommand::Add(schedule)), deadline)
+        .await
+        .map_err(reused)?
+    {
         Reply::Text(name) => Ok(name),
         _ => Err(CallFailure::unexpected_reply("a scheduled entry")),
     }

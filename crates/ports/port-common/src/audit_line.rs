@@ -11,6 +11,7 @@ use streams::command::{
 };
 use streams::controls::Pause;
 use streams::erasure::{Erasable, Erasure};
+use streams::jobs::JobName;
 use streams::policy::{Policy, Retention};
 use streams::schedule::{Naming, Schedule};
 
@@ -32,7 +33,7 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
     Some(match command {
         Command::Schedule(ScheduleCommand::Add(Schedule {
             key,
-            naming: Naming::Replacing(name),
+            naming: Naming::Replacing(name) | Naming::Debouncing { name, .. },
             ..
         })) => line("scheduled replace", [key, name], ""),
         Command::Add(_)
@@ -56,16 +57,12 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
             line("entries delete", [key], &listed(ids))
         }
         Command::Stream(StreamCommand::Erase(Erasure { key, of, ids, .. })) => {
-            let verb = match of {
-                Erasable::Entries => "entries erase",
-                Erasable::Results => "results erase",
-                Erasable::Scheduled => "scheduled erase",
-            };
-            line(verb, [key], &listed(ids))
+            line(erasing(*of), [key], &listed(ids))
         }
-        Command::Settlement(SettlementCommand::Redrive { key, ids, add_missing }) => {
-            let option = if *add_missing { ", adding missing entries" } else { "" };
-            line("redrive", [key], &(listed(ids) + option))
+        Command::Settlement(SettlementCommand::Redrive { key, ids, options }) => {
+            let adding = if options.add_missing { ", adding missing entries" } else { "" };
+            let afresh = if options.afresh { ", afresh" } else { "" };
+            line("redrive", [key], &(listed(ids) + adding + afresh))
         }
         Command::Group(GroupCommand::SetPolicy { key, group, policy }) => {
             line("group policy", [key, group], &policy.as_deref().map_or("none".to_owned(), rules))
@@ -91,15 +88,24 @@ fn of_command(operation: Operation, command: &Command) -> Option<String> {
         Command::Settlement(SettlementCommand::Ack { key, group, ids }) => {
             line("acknowledge", [key, group], &listed(ids))
         }
-        Command::Settlement(SettlementCommand::Cancel { key, group, id, .. }) => {
-            line("job cancel", [key, group], &id.to_string())
-        }
+        Command::Settlement(SettlementCommand::Cancel { key, group, job, .. }) => match job {
+            JobName::Id(id) => line("job cancel", [key, group], &id.to_string()),
+            JobName::Request(it) => line("job cancel", [key, group, &it.producer, &it.id], ""),
+        },
         Command::Settlement(SettlementCommand::Nack(nack)) => {
             line("requeue", [&nack.key, &nack.group], &listed(&nack.ids))
         }
         // A command that has no words yet must not escape the log.
         other => line(operation.command().name, other.keys(), ""),
     })
+}
+
+fn erasing(of: Erasable) -> &'static str {
+    match of {
+        Erasable::Entries => "entries erase",
+        Erasable::Results => "results erase",
+        Erasable::Scheduled => "scheduled erase",
+    }
 }
 
 fn of_change(change: &MemberChange) -> String {

@@ -236,7 +236,7 @@ impl EraseCall<'_> {
         ids.retain(|id| match self.wanted {
             // An earlier stage has counted the results of these ids.
             Wanted::Ids(_) => !self.wanted.covers(*id),
-            Wanted::Matching { .. } => self.removes_unmatched || self.wanted.covers(*id),
+            Wanted::Matching(_) => self.removes_unmatched || self.wanted.covers(*id),
         });
         if self.wanted.conditions().is_some() && !self.removes_unmatched {
             counts.unmatched_results += ids.len() as u64;

@@ -135,6 +135,10 @@ impl CallFailure {
         Self::refused(ResourceExhausted, "OVERLOADED", message).retry_after(RETRY_AFTER)
     }
 
+    pub fn bad_page_token() -> Self {
+        Self::invalid("BAD_PAGE_TOKEN", "the page token is not from a previous response")
+    }
+
     /// The node is stopping and did not begin the call.
     pub fn stopping() -> Self {
         Self::refused(Unavailable, "STOPPING", "the node is stopping; retry at another one")
@@ -350,9 +354,20 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             "PROTECT_BESIDE_NO_PROTECT",
             "a policy can't have both `protect` and `no_protect`",
         ),
+        Refusal::DeadlineBesideNewest => CallFailure::invalid(
+            "DEADLINE_BESIDE_NEWEST",
+            "a policy can't have both `start_within_ms` and `newest_wins`",
+        ),
+        Refusal::StillScheduled { name } => {
+            let name = name_shown(name);
+            let message = format!(
+                "the job is still scheduled; remove it with `unschedule` and the name {name}"
+            );
+            CallFailure::refused(FailedPrecondition, "STILL_SCHEDULED", message).with("name", name)
+        }
         Refusal::ScheduledDiffers => failed(
             SCHEDULED_DIFFERS,
-            "a different entry is scheduled under this name; set `replace` to replace it",
+            "a different entry is scheduled under this name or request id; set `replace` to replace a named one",
         ),
         Refusal::RequestIdReused { first_id, entries_count } => {
             let text = request_id_reused_text(*first_id, *entries_count);

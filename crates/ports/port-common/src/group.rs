@@ -7,6 +7,8 @@ pub mod fetch;
 pub mod job_watch;
 mod jobs;
 mod letters;
+mod redrive;
+pub mod selected;
 pub mod settle;
 pub mod token_watch;
 pub mod workers;

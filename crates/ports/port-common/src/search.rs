@@ -1,6 +1,8 @@
 //! Reads the entries of a stream that match a filter, in steps of one query each. Each step says how far
 //! it has come, and whether entries were trimmed before it could read them.
 
+use std::ops::RangeInclusive;
+
 use base::EntryId;
 use memchr::memmem::Finder;
 use streams::Texts;
@@ -97,9 +99,9 @@ pub struct Conditions {
 }
 
 impl Conditions {
-    pub(crate) fn of(selection: Selection<'_>) -> Self {
-        let filter = Filter::new(selection.containing.as_bytes());
-        Self { filter, having: FieldFilter::new(selection.having.as_bytes()) }
+    /// The texts are those of a [`Selection`]. An empty one sets no condition.
+    pub fn new(containing: &[u8], having: &[u8]) -> Self {
+        Self { filter: Filter::new(containing), having: FieldFilter::new(having) }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -109,6 +111,23 @@ impl Conditions {
     pub(crate) fn are_met_by(&self, fields: &Texts) -> bool {
         self.filter.as_ref().is_none_or(|it| it.matches(fields))
             && self.having.as_ref().is_none_or(|it| it.matches(fields))
+    }
+}
+
+/// The entries in a range of ids that meet some conditions. Erasures and the calls for many jobs select by it.
+#[derive(Clone, Debug)]
+pub struct Matching {
+    pub ids: RangeInclusive<EntryId>,
+    pub conditions: Conditions,
+}
+
+impl Matching {
+    /// Whether it has no condition, and leaves out no id.
+    pub(crate) fn is_everything(&self) -> bool {
+        // No entry has the id 0-0, so a range that begins after it leaves out none.
+        let has_all_ids =
+            Some(*self.ids.start()) <= EntryId::MIN.next() && *self.ids.end() == EntryId::MAX;
+        has_all_ids && self.conditions.is_empty()
     }
 }
 
@@ -146,7 +165,8 @@ pub struct Search {
 impl Search {
     /// Finds up to `limit` entries.
     pub fn new(cursor: Cursor, selection: Selection<'_>, limit: Option<u64>) -> Self {
-        let conditions = Conditions::of(selection);
+        let conditions =
+            Conditions::new(selection.containing.as_bytes(), selection.having.as_bytes());
         let until = FieldFilter::new(selection.until.as_bytes());
         let matches_left = limit.unwrap_or(u64::MAX);
         let cursor = if conditions.is_empty() { cursor.at_most(matches_left) } else { cursor };

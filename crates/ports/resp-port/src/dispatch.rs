@@ -30,6 +30,7 @@ mod job_wait;
 mod merge;
 mod replica_wait;
 mod scan;
+pub(crate) mod selected;
 mod sequential_read;
 pub(crate) mod slot_keys;
 pub(crate) mod watched;
@@ -138,6 +139,7 @@ impl PendingAnswer {
             | Query::Blocker { .. }
             | Query::Reasons { .. }
             | Query::Jobs { .. }
+            | Query::Job { .. }
             | Query::Tokens { .. }
             | Query::Erasure(_)
             | Query::OrphanedResults { .. }

@@ -4,6 +4,7 @@
 mod append;
 mod events;
 mod groups;
+mod jobs;
 mod lifetime;
 mod new_group;
 mod read;
@@ -45,6 +46,8 @@ enum Handler {
     CreateGroup,
     Fetch,
     Settle,
+    GetJob,
+    CancelJob,
     Status,
     Description,
 }
@@ -58,7 +61,7 @@ struct Route {
     handler: Handler,
 }
 
-static ROUTES: [Route; 11] = [
+static ROUTES: [Route; 13] = [
     route(Method::POST, "/v1/streams/{name}/entries", append::PARAMS, Handler::Append),
     route(Method::GET, "/v1/streams/{name}/entries", read::PARAMS, Handler::Read),
     route(Method::GET, "/v1/streams/{name}/events", events::PARAMS, Handler::Follow),
@@ -68,6 +71,8 @@ static ROUTES: [Route; 11] = [
     route(Method::PUT, "/v1/streams/{name}/groups/{group}", &[], Handler::CreateGroup),
     route(Method::POST, "/v1/streams/{name}/groups/{group}/fetch", &[], Handler::Fetch),
     route(Method::POST, "/v1/streams/{name}/groups/{group}/settle", &[], Handler::Settle),
+    route(Method::GET, "/v1/streams/{name}/groups/{group}/job", jobs::PARAMS, Handler::GetJob),
+    route(Method::POST, "/v1/streams/{name}/groups/{group}/cancel", &[], Handler::CancelJob),
     route(Method::GET, "/v1/status", &[], Handler::Status),
     route(Method::GET, "/v1/openapi.json", &[], Handler::Description),
 ];
@@ -146,6 +151,8 @@ async fn answer(
         Handler::CreateGroup => groups::create(submission().await?, body).await,
         Handler::Fetch => groups::fetch(submission().await?, body).await,
         Handler::Settle => groups::settle(submission().await?, body).await,
+        Handler::GetJob => jobs::get(submission().await?, &params).await,
+        Handler::CancelJob => jobs::cancel(submission().await?, body).await,
         Handler::Delete => lifetime::delete(submission().await?).await,
         Handler::Expire => lifetime::expire(submission().await?, body).await,
         Handler::IssueToken => tokens::issue(submission().await?, body).await,

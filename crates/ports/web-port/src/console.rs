@@ -5,6 +5,7 @@ mod changes;
 mod export;
 mod forms;
 mod history;
+mod job_selection;
 mod listing;
 mod login;
 mod pages;
@@ -269,6 +270,7 @@ async fn render(visit: &Visit<'_>, view: View) -> Result<Page, CallFailure> {
         View::Defaults => pages::defaults::show(visit).await,
         View::Groups => pages::groups::show(visit).await,
         View::Group => pages::group::show(visit).await,
+        View::Jobs => pages::jobs::show(visit).await,
         View::DeadLetters => pages::dead_letters::show(visit).await,
         View::Users => pages::users::show(visit),
     }

@@ -47,3 +47,7 @@ pub(super) const HTTP2_REQUESTS_MAX: u32 = 256;
 /// The bytes of a request's body that an HTTP/2 client may send before they are read. Less than over gRPC, since each
 /// browser has a connection of its own.
 pub(super) const HTTP2_WINDOW_BYTES: u32 = 256 << 10;
+
+/// The longest wait of a request for a delivery or a job. A client that has vanished without closing its connection gets
+/// deliveries for at most this long.
+pub(crate) const WAIT_MS_MAX: u64 = 300_000;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::saved_value::{Save, Saver};
 use crate::{EntryId, JobState, Lost, LostBecause, limits};
 
 #[derive(Default)]
@@ -22,6 +23,9 @@ pub(super) struct Hold {
     token: String,
     pub(super) lost: Lost,
     pub(super) lease: Lease,
+    saves_count: u64,
+    /// The saves whose token was refused. They wait for a newer delivery, or are dropped with the entry.
+    pub(super) refused_saves: Vec<Save>,
 }
 
 /// The time for which the cluster gives a delivered entry to no other consumer.
@@ -51,13 +55,44 @@ impl Lease {
 }
 
 impl Held {
-    /// Notes a delivery, and returns its signal.
-    pub(super) fn add(&mut self, id: EntryId, token: &str, ack_wait: Option<Duration>) -> Lost {
-        let earlier = self.by_id.get(&id).map(|it| it.lost.clone());
-        let lost = earlier.filter(|it| !it.is_set()).unwrap_or_default();
+    /// Notes a delivery. Returns its signal, and the saves to repeat with its token.
+    pub(super) fn add(
+        &mut self,
+        id: EntryId,
+        token: &str,
+        ack_wait: Option<Duration>,
+        saver: Saver,
+    ) -> (Lost, Vec<Save>) {
+        let earlier = self.by_id.remove(&id).filter(|it| !it.lost.is_set());
+        let (lost, saves) = earlier
+            .map_or_else(|| (Lost::with(saver), Vec::new()), |it| (it.lost, it.refused_saves));
         let lease = Lease { ack_wait, extended_at: Instant::now(), was_late: false };
-        self.by_id.insert(id, Hold { token: token.to_owned(), lost: lost.clone(), lease });
-        lost
+        let hold = Hold {
+            token: token.to_owned(),
+            lost: lost.clone(),
+            lease,
+            saves_count: 0,
+            refused_saves: Vec::new(),
+        };
+        self.by_id.insert(id, hold);
+        (lost, saves)
+    }
+
+    /// The token and the number for a save. `None` if the delivery that has made it has ended.
+    pub(super) fn count_save(&mut self, save: &Save) -> Option<(String, u64)> {
+        let hold = self.by_id.get_mut(&save.id).filter(|it| it.lost.is_same(&save.lost))?;
+        hold.saves_count += 1;
+        Some((hold.token.clone(), hold.saves_count))
+    }
+
+    /// Keeps a save whose token was refused. Returns it if a newer delivery has arrived already.
+    pub(super) fn refuse_save(&mut self, save: Save, token: &str) -> Option<Save> {
+        let hold = self.by_id.get_mut(&save.id)?;
+        if hold.token != token {
+            return Some(save);
+        }
+        hold.refused_saves.push(save);
+        None
     }
 
     pub(super) fn note_extension(&mut self, id: EntryId) {
@@ -109,10 +144,10 @@ mod tests {
         let mut held = Held::default();
         let cancelled = EntryId::new(1, 0);
         let late = EntryId::new(2, 0);
-        held.add(cancelled, "a", None);
-        held.add(late, "b", None);
+        held.add(cancelled, "a", None, Saver::default());
+        held.add(late, "b", None, Saver::default());
         held.revoke(vec!["a".to_owned(), "b".to_owned()]);
-        held.add(late, "c", None);
+        held.add(late, "c", None, Saver::default());
         held.remove(late, "b");
         assert_eq!(Vec::from_iter(held.take_lost().iter().map(|(id, _)| *id)), [cancelled]);
         assert_eq!(held.tokens(), ["c"]);

@@ -17,7 +17,7 @@ pub(super) fn next_request(
     let mut results_bytes = 0;
     let next = || {
         let next = unsent.next_if(|_| results_bytes < limits::REQUEST_RESULTS_BYTES)?;
-        results_bytes += next.result().len();
+        results_bytes += next.result().len() + next.saved().len();
         Some(next)
     };
     from_fn(next).take(limits::REQUEST_ITEMS).collect()

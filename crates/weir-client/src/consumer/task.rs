@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 use std::iter::from_fn;
+use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use crate::delivery::{Receipt, Settlement};
 use crate::error::{Effect, NextStep, next_step};
 use crate::groups::about;
 use crate::heartbeat::Heartbeats;
+use crate::saved_value::{Save, Saver};
 use crate::warning::warn;
 use crate::{ConsumerGroup, Delivery, Detail, Entry, EntryId, Error, Lost, LostBecause, limits};
 
@@ -34,6 +36,11 @@ struct Task {
     deliveries: UnboundedSender<Result<Delivery, Error>>,
     outbox: Arc<Outbox>,
     settlements: UnboundedReceiver<Settlement>,
+    /// Each job gets a clone.
+    to_saves: UnboundedSender<Save>,
+    saves: UnboundedReceiver<Save>,
+    /// As the last delivery has stated it.
+    saved_bytes_max: usize,
     /// The credit that unsettled deliveries use.
     used: Credit,
     /// Settlements without a result, in the order in which they were sent.
@@ -69,6 +76,7 @@ pub(super) async fn run(
     deliveries: UnboundedSender<Result<Delivery, Error>>,
 ) -> Result<(), Error> {
     let (to_task, settlements) = unbounded_channel();
+    let (to_saves, saves) = unbounded_channel();
     let own_group = group.clone();
     let mut task = Task {
         outbox: Arc::new(Outbox::new(to_task, move |left| {
@@ -78,6 +86,9 @@ pub(super) async fn run(
         options,
         deliveries,
         settlements,
+        to_saves,
+        saves,
+        saved_bytes_max: 0,
         used: Credit::default(),
         unanswered: VecDeque::new(),
         held: Held::default(),
@@ -226,19 +237,24 @@ impl Task {
         self.heartbeats.begin(call.heartbeat_ms);
         self.send_from(0, &mut call);
         let mut new = Vec::new();
+        let mut new_saves = Vec::new();
         let mut is_stopping = false;
         while !(self.is_done() || call.is_moving) || call.may_deliver() {
             let lost_at = self.held.lost_at();
             tokio::select! {
                 () = sleep_until(lost_at.unwrap_or_else(Instant::now)), if lost_at.is_some() => {
                     for (id, hold) in self.held.take_lost() {
-                        self.explain_loss(id, hold.lease, hold.lost);
+                        self.explain_loss(id, hold.lease, hold.lost, hold.refused_saves);
                     }
                 }
                 response = self.heartbeats.next(&mut call.responses) => {
                     let response = response?.ok_or_else(ended_early)?;
                     self.follow_leader(response.leader, &mut call);
-                    self.receive(response, &mut call.granted);
+                    let refused = self.receive(response, &mut call.granted);
+                    self.send_saves(refused, &mut call);
+                }
+                _ = self.saves.recv_many(&mut new_saves, limits::REQUEST_ITEMS) => {
+                    self.send_saves(take(&mut new_saves), &mut call);
                 }
                 _ = self.settlements.recv_many(&mut new, limits::REQUEST_ITEMS) => {
                     let first_new = self.unanswered.len();
@@ -255,7 +271,8 @@ impl Task {
         }
         drop(call.requests);
         while let Some(response) = self.heartbeats.next(&mut call.responses).await? {
-            self.receive(response, &mut call.granted);
+            let refused = self.receive(response, &mut call.granted);
+            refused.into_iter().for_each(|save| self.queue_save(save));
         }
         Ok(())
     }
@@ -270,8 +287,9 @@ impl Task {
         }
     }
 
-    /// Asks what has become of a job whose token is no longer valid, and then sets its signal.
-    fn explain_loss(&self, id: EntryId, lease: Lease, lost: Lost) {
+    /// Asks what has become of a job whose token is no longer valid, and then sets its signal. Its `saves` fail only
+    /// after that, so that a handler which returns their error does not count as failed.
+    fn explain_loss(&self, id: EntryId, lease: Lease, lost: Lost, saves: Vec<Save>) {
         let group = self.group.clone();
         tokio::spawn(async move {
             let because = match group.state(id).await {
@@ -284,6 +302,7 @@ impl Task {
                 ));
             }
             lost.set(because);
+            drop(saves);
         });
     }
 
@@ -293,6 +312,34 @@ impl Task {
             settlement.lease = self.held.remove(settlement.id, &settlement.message.token);
         }
         self.unanswered.push_back(settlement);
+    }
+
+    fn queue_save(&mut self, save: Save) {
+        let bytes = save.value.len();
+        let error = match self.saved_bytes_max {
+            0 => Error::Refused(Detail::because(
+                "FORMAT_TOO_OLD",
+                "saving needs format 18: upgrade all nodes, then run `weir upgrade finish`",
+            )),
+            max if bytes > max => Error::Invalid(Detail::new(format!(
+                "the value has {bytes} bytes, and a job can save at most {max}"
+            ))),
+            _ => {
+                let counted = self.held.count_save(&save);
+                return self.unanswered.extend(
+                    counted.map(|(token, number)| Settlement::of_save(save, token, number)),
+                );
+            }
+        };
+        drop(save.answer.send(Err(error)));
+    }
+
+    fn send_saves(&mut self, saves: Vec<Save>, call: &mut Call) {
+        let first_new = self.unanswered.len();
+        saves.into_iter().for_each(|save| self.queue_save(save));
+        if self.unanswered.len() > first_new {
+            self.send_from(first_new, call);
+        }
     }
 
     /// Sends the settlements in `unanswered` from index `position` on, and grants the node all free credit.
@@ -327,39 +374,61 @@ impl Task {
         }
     }
 
-    fn receive(&mut self, response: v1::ConsumeResponse, granted: &mut Credit) {
-        let mut revoked = response.revoked_tokens;
-        for result in response.results {
+    /// Returns the saves to repeat with a newer token.
+    fn note_results(&mut self, results: Vec<i32>, mut revoked: Vec<String>) -> Vec<Save> {
+        let mut repeated = Vec::new();
+        for result in results {
             let Some(settlement) = self.unanswered.pop_front() else { break };
             let Settlement { id, frees, lease, is_repeated, .. } = settlement;
             match (v1::SettleResult::try_from(result), frees, lease) {
                 (Ok(v1::SettleResult::Settled), None, _) => self.held.note_extension(id),
+                (Ok(v1::SettleResult::NotSaved), ..) => {
+                    self.held.note_extension(id);
+                    warn(format_args!(
+                        "job {id} goes on, but its value was not saved: a node is short of memory or disk space"
+                    ));
+                }
                 (Ok(v1::SettleResult::NotYours), None, _) => {
                     revoked.push(settlement.message.token.clone());
                 }
                 // Its handler has ended, so there is nobody to tell.
                 (Ok(v1::SettleResult::NotYours), _, Some(lease)) if !is_repeated => {
-                    self.explain_loss(id, lease, Lost::default());
+                    self.explain_loss(id, lease, Lost::default(), Vec::new());
                 }
                 (Ok(v1::SettleResult::Parked), ..) => warn(format_args!(
                     "entry {id} will not come again: its group has no policy, or no dead-letter stream"
                 )),
                 _ => {}
             }
-            settlement.answer(result);
+            repeated.extend(
+                settlement
+                    .answer(result)
+                    .and_then(|(save, token)| self.held.refuse_save(save, &token)),
+            );
         }
         self.held.revoke(revoked);
+        repeated
+    }
+
+    /// Returns the saves to repeat with a newer token.
+    fn receive(&mut self, response: v1::ConsumeResponse, granted: &mut Credit) -> Vec<Save> {
+        let mut repeated = self.note_results(response.results, response.revoked_tokens);
         let ack_wait =
             (response.ack_wait_ms > 0).then(|| Duration::from_millis(response.ack_wait_ms));
-        for v1::Delivery { entry, token, deliveries } in response.deliveries {
+        for v1::Delivery { entry, token, deliveries, saved } in response.deliveries {
+            self.saved_bytes_max = response.saved_bytes_max as usize;
             let entry = Entry::from(entry.unwrap_or_default());
             let bytes: u64 =
                 entry.fields.iter().map(|(name, value)| (name.len() + value.len()) as u64).sum();
             self.used.add(1, bytes.cast_signed());
             granted.add(-1, -bytes.cast_signed());
+            let saver =
+                Saver { value: saved.into(), consumer: Some((entry.id, self.to_saves.clone())) };
+            let (lost, saves) = self.held.add(entry.id, &token, ack_wait, saver);
+            repeated.extend(saves);
             let receipt = Receipt {
                 id: entry.id,
-                lost: self.held.add(entry.id, &token, ack_wait),
+                lost,
                 token: Some(token),
                 bytes,
                 ack_wait,
@@ -373,6 +442,7 @@ impl Task {
         if response.stopped {
             *granted = Credit::default();
         }
+        repeated
     }
 }
 

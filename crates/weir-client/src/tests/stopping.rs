@@ -67,6 +67,8 @@ only_consume! {
     get_jobs(GetJobsRequest) -> GetJobsResponse,
     wait_for_job(WaitForJobRequest) -> Job,
     cancel_job(CancelJobRequest) -> Job,
+    list_jobs(ListJobsRequest) -> ListJobsResponse,
+    cancel_jobs(CancelJobsRequest) -> CancelJobsResponse,
 }
 
 impl Service {

@@ -85,6 +85,14 @@ pub struct Policy {
     /// an update keeps this option, unless it sets `protect`. A response has it only if it is true.
     #[prost(bool, optional, tag = "10")]
     pub no_protect: ::core::option::Option<bool>,
+    /// A job that no worker has begun within this time after the time in its id ends as cancelled. 0 is
+    /// no limit. Needs format 18. If unset, an update keeps this option.
+    #[prost(uint64, optional, tag = "11")]
+    pub start_within_ms: ::core::option::Option<u64>,
+    /// Of the waiting jobs with the same value in the field `order_by`, only the newest stays. The others end
+    /// as cancelled. Needs format 18, and is refused beside `start_within_ms`. If unset, an update keeps it.
+    #[prost(bool, optional, tag = "12")]
+    pub newest_wins: ::core::option::Option<bool>,
 }
 /// The options of a policy that give jobs priorities and outcomes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -570,6 +578,9 @@ pub struct Delivery {
     /// The delivery count: 1 for the first delivery.
     #[prost(uint64, tag = "3")]
     pub deliveries: u64,
+    /// The value that an earlier delivery has saved.
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    pub saved: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// The request of `Fetch`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -661,6 +672,13 @@ pub struct Settlement {
     /// Only with ACK: the job had a result that could not be sent.
     #[prost(bool, tag = "6")]
     pub result_dropped: bool,
+    /// Only with SAVE: the job's progress, up to 8 KiB. Weir's libraries write and expect JSON.
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub saved: ::core::option::Option<::prost::bytes::Bytes>,
+    /// With SAVE: counts the saves of this delivery. A save stores nothing after one with the same or a
+    /// higher number, so an attempt that arrives late can't undo a later save.
+    #[prost(uint64, optional, tag = "8")]
+    pub save_number: ::core::option::Option<u64>,
 }
 /// The request of `Settle`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -766,6 +784,9 @@ pub struct ConsumeResponse {
     /// The leader of the stream's shard, if it is known. A response with deliveries leaves it out.
     #[prost(message, optional, tag = "9")]
     pub leader: ::core::option::Option<Leader>,
+    /// The most bytes of a saved value. 0 while the cluster's format has no saved values.
+    #[prost(uint32, tag = "10")]
+    pub saved_bytes_max: u32,
 }
 /// The request of `ListPending`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -894,9 +915,16 @@ pub struct RedriveRequest {
     /// Append entries anew that no longer exist. From format 18 on, the stream's other groups skip them.
     #[prost(bool, tag = "7")]
     pub add_missing: bool,
-    /// With `all`: the `next_page_token` of the previous response.
+    /// With `all` or `selection`: the `next_page_token` of the previous response.
     #[prost(bytes = "bytes", tag = "8")]
     pub page_token: ::prost::bytes::Bytes,
+    /// In place of `ids` and `all`: the dead letters that this matches at the first call. With a field or
+    /// a text, it needs the permissions of `Streams.Range` for the dead-letter stream.
+    #[prost(message, optional, tag = "9")]
+    pub selection: ::core::option::Option<Selection>,
+    /// The jobs don't get their saved values back. Needs format 18.
+    #[prost(bool, tag = "10")]
+    pub afresh: bool,
 }
 /// The response of `Redrive`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -914,7 +942,7 @@ pub struct RedriveResponse {
 /// One entry as one group sees it. Fields that don't apply to its state are unset.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Job {
-    /// The id of the entry.
+    /// The id of the entry. Unset while the job is scheduled, and for a request id that is unknown.
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<EntryId>,
     /// Where the job is in its life.
@@ -936,7 +964,7 @@ pub struct Job {
     /// RUNNING and RETRYING: the delivery count.
     #[prost(uint64, tag = "7")]
     pub deliveries: u64,
-    /// RETRYING: the time until the job is due; 0 if it is.
+    /// SCHEDULED and RETRYING: the time until the job is due; 0 if it is.
     #[prost(uint64, tag = "8")]
     pub due_in_ms: u64,
     /// RETRYING, PARKED, DEAD and CANCELLED: why. May be empty.
@@ -954,6 +982,27 @@ pub struct Job {
     /// RETRYING: the job has not failed. Its worker has put it off, and that delivery did not count.
     #[prost(bool, tag = "13")]
     pub snoozed: bool,
+    /// The value that a worker has last saved, until the job ends. A list also has it for a dead letter.
+    #[prost(bytes = "bytes", optional, tag = "14")]
+    pub saved: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Differs after each delivery, retry and save; versions have no order. 0 once the job has ended, in
+    /// the response to a cancellation, and before format 18.
+    #[prost(uint64, tag = "15")]
+    pub version: u64,
+    /// SCHEDULED: the name for `Streams.Unschedule`.
+    #[prost(string, tag = "16")]
+    pub scheduled_name: ::prost::alloc::string::String,
+}
+/// Names a job by the request that has appended or scheduled it, for as long as the stream remembers
+/// that request. Needs format 18.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobRequest {
+    /// As in `AppendRequest` or `ScheduleRequest`.
+    #[prost(string, tag = "1")]
+    pub producer: ::prost::alloc::string::String,
+    /// As in `AppendRequest` or `ScheduleRequest`.
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
 }
 /// The request of `GetJobs`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -973,6 +1022,9 @@ pub struct GetJobsRequest {
     /// At most 1000.
     #[prost(message, repeated, tag = "5")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
+    /// One job, in place of `ids`.
+    #[prost(message, optional, tag = "6")]
+    pub request: ::core::option::Option<JobRequest>,
 }
 /// The response of `GetJobs`.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -997,12 +1049,18 @@ pub struct WaitForJobRequest {
     /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
-    /// Required.
+    /// Either this or `request`.
     #[prost(message, optional, tag = "5")]
     pub id: ::core::option::Option<EntryId>,
     /// How long to wait. The wait also ends shortly before the call's deadline.
     #[prost(uint32, tag = "6")]
     pub wait_ms: u32,
+    /// In place of `id`.
+    #[prost(message, optional, tag = "7")]
+    pub request: ::core::option::Option<JobRequest>,
+    /// The wait also ends when the job has another `version` than this. Needs format 18.
+    #[prost(uint64, optional, tag = "8")]
+    pub seen_version: ::core::option::Option<u64>,
 }
 /// The request of `CancelJob`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1019,12 +1077,121 @@ pub struct CancelJobRequest {
     /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
-    /// Required.
+    /// Either this or `request`.
     #[prost(message, optional, tag = "5")]
     pub id: ::core::option::Option<EntryId>,
     /// Kept in the job's outcome; it is cut to 1024 bytes.
     #[prost(string, tag = "6")]
     pub reason: ::prost::alloc::string::String,
+    /// In place of `id`. While the job is scheduled, the call fails with the reason `STILL_SCHEDULED`.
+    #[prost(message, optional, tag = "7")]
+    pub request: ::core::option::Option<JobRequest>,
+}
+/// Some jobs of a group. It has the conditions of `RangeRequest` and `EraseRequest`, and a state.
+///
+/// Dead jobs are looked up in the group's dead-letter stream. `after` and `end` then concern the ids of the
+/// dead letters, which have the times of death.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Selection {
+    /// Only the entries with greater ids.
+    #[prost(message, optional, tag = "1")]
+    pub after: ::core::option::Option<EntryId>,
+    /// Only the entries up to this id, inclusive.
+    #[prost(message, optional, tag = "2")]
+    pub end: ::core::option::Option<EntryId>,
+    /// Only the entries that have this text, as in `RangeRequest`.
+    #[prost(string, tag = "3")]
+    pub filter: ::prost::alloc::string::String,
+    /// Only the entries that have the field `NAME`, or exactly `NAME=VALUE`.
+    #[prost(string, tag = "4")]
+    pub having: ::prost::alloc::string::String,
+    /// Only the jobs in this state, by its name such as `waiting`. Without it, a list has all jobs but the
+    /// unknown ones, and a cancellation ends those that have yet to end.
+    #[prost(string, tag = "5")]
+    pub state: ::prost::alloc::string::String,
+}
+/// The request of `ListJobs`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListJobsRequest {
+    /// The name of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// If unset, all jobs.
+    #[prost(message, optional, tag = "5")]
+    pub selection: ::core::option::Option<Selection>,
+    /// The most jobs in the response: 100 if 0, at most 1000.
+    #[prost(uint32, tag = "6")]
+    pub page_size: u32,
+    /// The `next_page_token` of the previous response; empty at first.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub page_token: ::prost::bytes::Bytes,
+}
+/// The response of `ListJobs`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListJobsResponse {
+    /// Ordered by id, and dead letters by their own ids.
+    #[prost(message, repeated, tag = "1")]
+    pub jobs: ::prost::alloc::vec::Vec<ListedJob>,
+    /// Empty after the last page.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub next_page_token: ::prost::bytes::Bytes,
+}
+/// A job with its entry.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListedJob {
+    /// Its state.
+    #[prost(message, optional, tag = "1")]
+    pub job: ::core::option::Option<Job>,
+    /// For a dead letter, the job's id and its own fields.
+    #[prost(message, optional, tag = "2")]
+    pub entry: ::core::option::Option<Entry>,
+}
+/// The request of `CancelJobs`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelJobsRequest {
+    /// The name of the stream.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// The name of the group.
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// `group` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub group_bytes: ::prost::bytes::Bytes,
+    /// Needs at least one condition.
+    #[prost(message, optional, tag = "5")]
+    pub selection: ::core::option::Option<Selection>,
+    /// As in `CancelJobRequest`.
+    #[prost(string, tag = "6")]
+    pub reason: ::prost::alloc::string::String,
+    /// Counts, but changes nothing.
+    #[prost(bool, tag = "7")]
+    pub dry_run: bool,
+    /// The `next_page_token` of the previous response; empty at first.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub page_token: ::prost::bytes::Bytes,
+}
+/// The response of `CancelJobs`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelJobsResponse {
+    /// How many jobs this step has cancelled, or would cancel.
+    #[prost(uint64, tag = "1")]
+    pub cancelled: u64,
+    /// Empty after the last step.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub next_page_token: ::prost::bytes::Bytes,
 }
 /// How a delivery is settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -1043,6 +1210,8 @@ pub enum Action {
     /// Handling has not begun. The entry is due at once or after `delay_ms`, and
     /// the delivery does not count.
     Release = 5,
+    /// As EXTEND, and the job gets the value `saved`. Needs format 18.
+    Save = 6,
 }
 impl Action {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1057,6 +1226,7 @@ impl Action {
             Self::Extend => "EXTEND",
             Self::DeadLetter => "DEAD_LETTER",
             Self::Release => "RELEASE",
+            Self::Save => "SAVE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1068,6 +1238,7 @@ impl Action {
             "EXTEND" => Some(Self::Extend),
             "DEAD_LETTER" => Some(Self::DeadLetter),
             "RELEASE" => Some(Self::Release),
+            "SAVE" => Some(Self::Save),
             _ => None,
         }
     }
@@ -1085,6 +1256,8 @@ pub enum SettleResult {
     /// The entry was given back, but stays pending and is not delivered again: the group has no policy,
     /// or no dead-letter stream that takes it.
     Parked = 3,
+    /// The delivery was extended, but its value was not saved: a node is short of memory or disk space.
+    NotSaved = 4,
 }
 impl SettleResult {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1097,6 +1270,7 @@ impl SettleResult {
             Self::Settled => "SETTLED",
             Self::NotYours => "NOT_YOURS",
             Self::Parked => "PARKED",
+            Self::NotSaved => "NOT_SAVED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1106,6 +1280,7 @@ impl SettleResult {
             "SETTLED" => Some(Self::Settled),
             "NOT_YOURS" => Some(Self::NotYours),
             "PARKED" => Some(Self::Parked),
+            "NOT_SAVED" => Some(Self::NotSaved),
             _ => None,
         }
     }
@@ -1133,6 +1308,8 @@ pub enum JobState {
     Cancelled = 7,
     /// The group doesn't have the job, and has no outcome of it.
     Unknown = 8,
+    /// The job was named by its request id, and its entry is not due yet.
+    Scheduled = 9,
 }
 impl JobState {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1150,6 +1327,7 @@ impl JobState {
             Self::Dead => "JOB_STATE_DEAD",
             Self::Cancelled => "JOB_STATE_CANCELLED",
             Self::Unknown => "JOB_STATE_UNKNOWN",
+            Self::Scheduled => "JOB_STATE_SCHEDULED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1164,6 +1342,7 @@ impl JobState {
             "JOB_STATE_DEAD" => Some(Self::Dead),
             "JOB_STATE_CANCELLED" => Some(Self::Cancelled),
             "JOB_STATE_UNKNOWN" => Some(Self::Unknown),
+            "JOB_STATE_SCHEDULED" => Some(Self::Scheduled),
             _ => None,
         }
     }
@@ -1671,7 +1850,7 @@ pub mod groups_client {
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "GetJobs"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
+        /// Returns the state of a job as soon as it has ended or changed, or at the end of the wait. Returns at once if
         /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error.
         pub async fn wait_for_job(
             &mut self,
@@ -1711,6 +1890,55 @@ pub mod groups_client {
             let path = http::uri::PathAndQuery::from_static("/weir.v1.Groups/CancelJob");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "CancelJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the jobs that a selection matches, with their entries, ordered by id. One call examines
+        /// about 20,000 entries at most, so a page may be empty although more follow. It also needs the
+        /// permissions of `Streams.Range`.
+        pub async fn list_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/weir.v1.Groups/ListJobs");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "ListJobs"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Cancels the jobs that a selection matches. One call is one bounded step, as in `ListJobs`, and
+        /// also needs its permissions. The steps end at the last id that existed at the first one.
+        pub async fn cancel_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/weir.v1.Groups/CancelJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("weir.v1.Groups", "CancelJobs"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -1868,7 +2096,7 @@ pub mod groups_server {
             &self,
             request: tonic::Request<super::GetJobsRequest>,
         ) -> std::result::Result<tonic::Response<super::GetJobsResponse>, tonic::Status>;
-        /// Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
+        /// Returns the state of a job as soon as it has ended or changed, or at the end of the wait. Returns at once if
         /// the job is unknown, or if the group keeps no outcomes. It may be repeated after any error.
         async fn wait_for_job(
             &self,
@@ -1880,6 +2108,25 @@ pub mod groups_server {
             &self,
             request: tonic::Request<super::CancelJobRequest>,
         ) -> std::result::Result<tonic::Response<super::Job>, tonic::Status>;
+        /// Returns the jobs that a selection matches, with their entries, ordered by id. One call examines
+        /// about 20,000 entries at most, so a page may be empty although more follow. It also needs the
+        /// permissions of `Streams.Range`.
+        async fn list_jobs(
+            &self,
+            request: tonic::Request<super::ListJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobsResponse>,
+            tonic::Status,
+        >;
+        /// Cancels the jobs that a selection matches. One call is one bounded step, as in `ListJobs`, and
+        /// also needs its permissions. The steps end at the last id that existed at the first one.
+        async fn cancel_jobs(
+            &self,
+            request: tonic::Request<super::CancelJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelJobsResponse>,
+            tonic::Status,
+        >;
     }
     /// A group delivers each entry of its stream to one of its consumers, and delivers it again until it
     /// is acknowledged or given up. These are the groups of `XREADGROUP`: Redis clients and gRPC clients
@@ -2797,6 +3044,92 @@ pub mod groups_server {
                     };
                     Box::pin(fut)
                 }
+                "/weir.v1.Groups/ListJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListJobsSvc<T: Groups>(pub Arc<T>);
+                    impl<T: Groups> tonic::server::UnaryService<super::ListJobsRequest>
+                    for ListJobsSvc<T> {
+                        type Response = super::ListJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::list_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/weir.v1.Groups/CancelJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelJobsSvc<T: Groups>(pub Arc<T>);
+                    impl<T: Groups> tonic::server::UnaryService<super::CancelJobsRequest>
+                    for CancelJobsSvc<T> {
+                        type Response = super::CancelJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Groups>::cancel_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -3080,6 +3413,18 @@ pub struct ScheduleRequest {
     /// The new entry takes the place of one that is scheduled under its name. Needs a name.
     #[prost(bool, tag = "9")]
     pub replace: bool,
+    /// With `replace`: the entry is due at most this long after the first of the calls that have replaced each
+    /// other. 0 is no limit. Needs format 18.
+    #[prost(uint64, tag = "11")]
+    pub wait_ms_max: u64,
+    /// Who schedules the entry, and the producer's id for this request. Both or none, and only without a name or
+    /// a repeat. A repeated request schedules nothing, also after the entry was appended, for as long as the
+    /// stream remembers request ids. The two also name the job: see `JobRequest`.
+    #[prost(string, tag = "12")]
+    pub producer: ::prost::alloc::string::String,
+    /// Names this request among those of its producer.
+    #[prost(string, tag = "13")]
+    pub request_id: ::prost::alloc::string::String,
     /// Required: when the entry is due, by the cluster's clock.
     #[prost(oneof = "schedule_request::Due", tags = "5, 6, 10")]
     pub due: ::core::option::Option<schedule_request::Due>,
@@ -5830,7 +6175,7 @@ pub struct ReadManyRequest {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Read {
     /// Required: what to read.
-    #[prost(oneof = "read::Read", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "read::Read", tags = "1, 2, 3, 4, 5, 6")]
     pub read: ::core::option::Option<read::Read>,
 }
 /// Nested message and enum types in `Read`.
@@ -5853,7 +6198,30 @@ pub mod read {
         /// As `Groups.GetJobs`.
         #[prost(message, tag = "5")]
         GetJobs(super::GetJobsRequest),
+        /// The entry with an id. It needs the permissions of `Streams.Range`.
+        #[prost(message, tag = "6")]
+        GetEntry(super::GetEntryRequest),
     }
+}
+/// Asks for one entry of a stream.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetEntryRequest {
+    /// The key of the stream, as text or as bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// `stream` as bytes, in its place if it is not UTF-8.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub stream_bytes: ::prost::bytes::Bytes,
+    /// Required.
+    #[prost(message, optional, tag = "3")]
+    pub id: ::core::option::Option<EntryId>,
+}
+/// The result of a `GetEntryRequest`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetEntryResponse {
+    /// Unset if the stream has no such entry.
+    #[prost(message, optional, tag = "1")]
+    pub entry: ::core::option::Option<Entry>,
 }
 /// Asks for the newest entry of a stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5886,7 +6254,7 @@ pub struct ReadManyResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadResult {
     /// Unset if other results had already filled the response to 2 MiB. Send the read again.
-    #[prost(oneof = "read_result::Result", tags = "1, 2, 3, 4, 5, 15")]
+    #[prost(oneof = "read_result::Result", tags = "1, 2, 3, 4, 5, 6, 15")]
     pub result: ::core::option::Option<read_result::Result>,
 }
 /// Nested message and enum types in `ReadResult`.
@@ -5909,6 +6277,9 @@ pub mod read_result {
         /// For `get_jobs`.
         #[prost(message, tag = "5")]
         GetJobs(super::GetJobsResponse),
+        /// For `get_entry`.
+        #[prost(message, tag = "6")]
+        GetEntry(super::GetEntryResponse),
         /// The read has failed.
         #[prost(message, tag = "15")]
         Failure(super::Failure),
@@ -6331,6 +6702,9 @@ pub struct JobWait {
     /// Required.
     #[prost(message, optional, tag = "6")]
     pub id: ::core::option::Option<EntryId>,
+    /// The wait also ends when the job has another `version` than this. Needs format 18.
+    #[prost(uint64, optional, tag = "7")]
+    pub seen_version: ::core::option::Option<u64>,
 }
 /// The waits that have ended since the last response.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6357,7 +6731,7 @@ pub mod job_wait_result {
     /// Always set.
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Result {
-        /// The job has ended or is unknown, or its group keeps no outcomes.
+        /// The job has ended, has changed or is unknown, or its group keeps no outcomes.
         #[prost(message, tag = "2")]
         Job(super::Job),
         /// With the reason NOT_WATCHED, the node lacks memory, or a replica that keeps up: poll the job with `Groups.GetJobs`.

@@ -35,6 +35,15 @@ pub(crate) struct Later {
     /// Replace the entry that is scheduled under --name.
     #[arg(long, requires = "name")]
     pub(crate) replace: bool,
+    /// With --replace, the entry is due at most this long after the first of those that have replaced each other.
+    #[arg(long, value_name = "DURATION", requires = "replace", conflicts_with_all = ["every", "cron"], value_parser = duration)]
+    pub(crate) max_wait: Option<Duration>,
+    /// In place of --name, an id of your own for this request. Repeating it schedules nothing, even after the entry is due.
+    #[arg(long, value_name = "ID", requires = "when", conflicts_with = "name", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) request_id: Option<String>,
+    /// The producer of --request-id.
+    #[arg(long, value_name = "NAME", default_value = "app", requires = "request_id")]
+    pub(crate) producer: String,
 }
 
 /// What a double quote at the start of a value means in a table.
@@ -69,10 +78,13 @@ impl Later {
             }
             None => Schedule::to(stream, self.delay.map(When::In).or(self.at.map(When::At))?),
         };
+        let entry = self.max_wait.into_iter().fold(entry, Schedule::max_wait);
         Some(match self.name.clone() {
             Some(name) if self.replace => entry.replacing(name),
             Some(name) => entry.name(name),
-            None => entry,
+            None => {
+                self.request_id.iter().fold(entry, |entry, id| entry.request_id(&self.producer, id))
+            }
         })
     }
 }
@@ -91,6 +103,8 @@ mod tests {
     fn an_option_that_would_be_ignored_is_refused() {
         for options in [
             "--in 1h --name n --replace",
+            "--in 1h --name n --replace --max-wait 2h",
+            "--in 1h --request-id r --producer p",
             "--at 0 --json",
             "--atomic --if-last 0-0",
             "--atomic --if-last 0",
@@ -100,6 +114,10 @@ mod tests {
         for options in [
             "--in 1h --at 0",
             "--name n",
+            "--request-id r",
+            "--in 1h --producer p",
+            "--in 1h --name n --request-id r",
+            "--in 1h --name n --max-wait 2h",
             "--in 1h --replace",
             "--in 1h --atomic",
             "--in 1h --if-last 0-0",

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
-use weir_client::EntryId;
+use weir_client::{EntryId, JobName};
 
 use super::connection::Common;
 use super::error::ValueError;
+use super::selection::{Request, Selection};
 use super::values::{duration, percent, position, rate};
 
 #[derive(Debug, Subcommand)]
@@ -24,7 +25,9 @@ pub(crate) enum Command {
     Requeue(Requeue),
     Redrive(Redrive),
     State(State),
+    Jobs(Jobs),
     Wait(Wait),
+    Watch(Watch),
     Cancel(Cancel),
 }
 
@@ -181,6 +184,12 @@ pub(crate) struct PolicyChanges {
     /// Remember for this long how each job has ended, such as 1h; 0 removes all outcomes.
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) keep_outcomes: Option<Duration>,
+    /// Cancel a job that no worker has begun within this time, such as 10m; 0 is no limit.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) start_within: Option<Duration>,
+    /// With --order-by, cancel a waiting job once its key has a newer one [default: false].
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) newest_wins: Option<bool>,
 }
 
 /// Stop the deliveries of a group. Its workers find nothing, and can finish what they have.
@@ -264,25 +273,32 @@ pub(crate) struct Requeue {
 }
 
 /// Return dead letters to the group that gave them up, with delivery count 0.
+///
+/// It takes ids, --all, or a selection. --from and --to concern the time of a job's death.
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("which").required(true))]
+#[command(group = ArgGroup::new("which").required(true).multiple(true).args(Selection::ARGS))]
 pub(crate) struct Redrive {
     #[command(flatten)]
     pub(crate) names: Names,
     /// Ids of dead letters, or of their jobs.
-    #[arg(value_name = "ID", group = "which")]
+    #[arg(value_name = "ID", group = "which", conflicts_with_all = ["all", "Selection"])]
     pub(crate) ids: Vec<EntryId>,
     /// All dead letters that the group has now.
-    #[arg(long, group = "which")]
+    #[arg(long, group = "which", conflicts_with = "Selection")]
     pub(crate) all: bool,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
     /// Append entries anew that no longer exist. The stream's other groups skip them.
     #[arg(long)]
     pub(crate) add_missing: bool,
+    /// Begin the jobs without the values that they have saved.
+    #[arg(long)]
+    pub(crate) afresh: bool,
     #[command(flatten)]
     pub(crate) common: Common,
 }
 
-/// Show the state of jobs: waiting, running, retrying, parked, done, dead, cancelled or unknown.
+/// Show the state of jobs: scheduled, waiting, running, retrying, parked, done, dead, cancelled or unknown.
 ///
 /// Without --keep-outcomes in the policy, a job that has ended is unknown.
 #[derive(Args, Debug)]
@@ -290,10 +306,51 @@ pub(crate) struct State {
     #[command(flatten)]
     pub(crate) names: Names,
     /// Ids of entries.
-    #[arg(value_name = "ID", required = true)]
+    #[arg(value_name = "ID", required_unless_present = "request_id")]
     pub(crate) ids: Vec<EntryId>,
     #[command(flatten)]
+    pub(crate) request: Request,
+    #[command(flatten)]
     pub(crate) common: Common,
+}
+
+/// List jobs with their states and fields.
+///
+/// With --state dead, --from and --to concern the time of a job's death.
+#[derive(Args, Debug)]
+pub(crate) struct Jobs {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    /// Only the jobs in this state, such as waiting or dead [default: all but unknown].
+    #[arg(long)]
+    pub(crate) state: Option<String>,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
+    /// List at most this many jobs.
+    #[arg(long, short = 'n', value_name = "JOBS")]
+    pub(crate) limit: Option<usize>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// The one job that a command is about.
+#[derive(Args, Debug)]
+pub(crate) struct Job {
+    /// The id of an entry.
+    #[arg(
+        value_name = "ID",
+        required_unless_present = "request_id",
+        conflicts_with = "request_id"
+    )]
+    id: Option<EntryId>,
+    #[command(flatten)]
+    request: Request,
+}
+
+impl Job {
+    pub(crate) fn name(&self) -> JobName {
+        self.request.or_ids(self.id.as_slice()).pop().expect("one of the two arguments is required")
+    }
 }
 
 /// Wait until a job has ended, and show its outcome. The exit code is 0 only if it is done.
@@ -303,9 +360,8 @@ pub(crate) struct State {
 pub(crate) struct Wait {
     #[command(flatten)]
     pub(crate) names: Names,
-    /// The id of an entry.
-    #[arg(value_name = "ID")]
-    pub(crate) id: EntryId,
+    #[command(flatten)]
+    pub(crate) job: Job,
     /// Give up after this time, such as 30s [default: never].
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub(crate) duration: Option<Duration>,
@@ -313,19 +369,48 @@ pub(crate) struct Wait {
     pub(crate) common: Common,
 }
 
-/// Cancel jobs, and show the state in which each was. Other groups still get their entries.
+/// Print a line for each delivery, retry and save of a job, until it has ended. The exit code is 0 only if it is done.
 ///
-/// The exit code is 1 if a job is unknown.
+/// The policy needs --keep-outcomes.
 #[derive(Args, Debug)]
+pub(crate) struct Watch {
+    #[command(flatten)]
+    pub(crate) names: Names,
+    #[command(flatten)]
+    pub(crate) job: Job,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Cancel jobs. Other groups still get their entries.
+///
+/// With ids, it shows the state in which each job was, and the exit code is 1 if one is unknown. With a selection, it counts
+/// what matches, and asks. It leaves out what is appended meanwhile.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("which").required(true).multiple(true).args(["ids", "request_id", "state"]).args(Selection::ARGS))]
+#[command(group = ArgGroup::new("named").multiple(true).args(["ids", "request_id"]).conflicts_with_all(["state", "Selection", "dry_run"]))]
 pub(crate) struct Cancel {
     #[command(flatten)]
     pub(crate) names: Names,
     /// Ids of entries.
-    #[arg(value_name = "ID", required = true)]
+    #[arg(value_name = "ID")]
     pub(crate) ids: Vec<EntryId>,
+    #[command(flatten)]
+    pub(crate) request: Request,
+    /// Only the jobs in this state, such as waiting or dead [default: all that have yet to end].
+    #[arg(long)]
+    pub(crate) state: Option<String>,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
     /// Why; a group with --keep-outcomes keeps this.
     #[arg(long, value_name = "TEXT")]
     pub(crate) reason: Option<String>,
+    /// Only count what the selection matches.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Don't ask.
+    #[arg(long, short)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) common: Common,
 }

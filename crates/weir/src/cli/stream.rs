@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use weir_client::EntryId;
 
 use super::connection::Common;
 use super::defaults;
-use super::values::{duration, last_position, position, size};
+use super::selection::Selection;
+use super::values::{duration, position, size};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Ls(List),
+    Get(Get),
     Set(Set),
     Trim(Trim),
     Erase(Erase),
@@ -32,6 +33,19 @@ pub(crate) struct List {
     /// Show the shard of each stream, in place of its retention. JSON always has both.
     #[arg(long)]
     pub(crate) shards: bool,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+/// Print the entry with an id, as `weir read` does. The exit code is 1 if the stream has none.
+#[derive(Args, Debug)]
+pub(crate) struct Get {
+    /// The stream's key.
+    #[arg(long, short, value_name = "KEY")]
+    pub(crate) stream: String,
+    /// The id of the entry.
+    #[arg(value_name = "ID")]
+    pub(crate) id: EntryId,
     #[command(flatten)]
     pub(crate) common: Common,
 }
@@ -99,33 +113,21 @@ pub(crate) struct Trim {
 /// Erase entries for good, with their results, dead letters and scheduled entries.
 ///
 /// It takes ids, or the selection of `weir read`. It counts what matches, and asks. Unfinished jobs end as cancelled.
+/// With --to, it erases no scheduled entries.
 /// After a failure, run it again. The bytes stay on the nodes' disks until `weir vacuum`.
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("selection").required(true).multiple(true))]
+#[command(group = ArgGroup::new("which").required(true).multiple(true).args(Selection::ARGS))]
 pub(crate) struct Erase {
     /// The stream's key.
     #[arg(long, short, value_name = "KEY")]
     pub(crate) stream: String,
 
     /// The ids of the entries.
-    #[arg(value_name = "ID", group = "selection", conflicts_with_all = ["having", "filter", "from", "to"])]
+    #[arg(value_name = "ID", group = "which", conflicts_with = "Selection")]
     pub(crate) ids: Vec<EntryId>,
 
-    /// Only the entries with exactly the field NAME=VALUE, or with any field NAME.
-    #[arg(long, value_name = "FIELD", group = "selection", value_parser = NonEmptyStringValueParser::new())]
-    pub(crate) having: Option<String>,
-
-    /// Only the entries that contain this text anywhere, ignoring ASCII case, or that have the field NAME=VALUE.
-    #[arg(long = "where", value_name = "TEXT", group = "selection", value_parser = NonEmptyStringValueParser::new())]
-    pub(crate) filter: Option<String>,
-
-    /// Only the entries from here on: an id, an age such as 2h, or a time as for `weir read --from`.
-    #[arg(long, value_name = "ID", group = "selection", value_parser = |text: &str| position(text, 0))]
-    pub(crate) from: Option<EntryId>,
-
-    /// Only the entries up to here, inclusive, and no scheduled ones.
-    #[arg(long, value_name = "ID", group = "selection", value_parser = last_position)]
-    pub(crate) to: Option<EntryId>,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
 
     /// Also remove all results whose entries are gone, whoever they belong to.
     #[arg(long)]

@@ -1,7 +1,8 @@
 //! `weir group`: creates, lists, moves and deletes groups, sets policies, pauses, requeues and redrives, and
-//! handles single jobs.
+//! handles jobs.
 
 mod holds;
+mod job_rows;
 mod jobs;
 mod rows;
 mod seek;
@@ -9,7 +10,8 @@ mod seek;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use weir_client::{
-    Client, ConsumerGroup, Controls, Error, JobOptions, Policy, Position, Quotas, Redriven, limits,
+    Client, ConsumerGroup, Controls, Error, JobOptions, Policy, Position, Quotas, Redrive,
+    Redriven, limits,
 };
 
 use super::cluster::with_client;
@@ -50,6 +52,10 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         Command::State(args) => {
             with_group(&args.common, &args.names, async |it| jobs::state(it, args).await)
         }
+        Command::Jobs(args) => {
+            with_group(&args.common, &args.names, async |it| jobs::list(it, args).await)
+        }
+        Command::Watch(args) => jobs::watch(args),
         Command::Wait(args) => jobs::wait(args),
         Command::Cancel(args) => jobs::cancel(args),
         Command::Pending(args) => with_group(&args.common, &args.names, async |group| {
@@ -143,6 +149,8 @@ fn changed(mut policy: Policy, group: &ConsumerGroup, changes: &cli::PolicyChang
     policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
     policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
     policy.job_options = changed_job_options(policy.job_options.unwrap_or_default(), changes);
+    policy.start_within = changes.start_within;
+    policy.newest_wins = changes.newest_wins;
     policy.dead_letter = changed_dead_letter(policy.dead_letter, group, changes);
     policy
 }
@@ -234,15 +242,19 @@ async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error>
 }
 
 async fn redrive(group: ConsumerGroup, args: &cli::Redrive) -> Result<(), Error> {
+    let letters = if args.ids.is_empty() {
+        Redrive::selection(args.selection.with_state(None))
+    } else {
+        Redrive::ids(args.ids.iter().copied())
+    };
     let redriven = async {
-        let mut sum = group.redrive(&args.ids, args.add_missing).await?;
-        if args.all {
-            let mut steps = group.redrive_all(args.add_missing);
-            let mut progress = Progress::new("redrove", None);
-            while let Some(step) = steps.try_next().await? {
-                sum += step;
-                progress.set(sum.redriven);
-            }
+        let mut steps =
+            group.redrive_with(letters.add_missing(args.add_missing).afresh(args.afresh));
+        let mut progress = Progress::new("redrove", None);
+        let mut sum = Redriven::default();
+        while let Some(step) = steps.try_next().await? {
+            sum += step;
+            progress.set(sum.redriven);
         }
         Ok(sum)
     };

@@ -14,11 +14,11 @@ use weir_client::{Retention, StreamStatus};
 use super::cluster::with_client;
 use super::confirm;
 use super::listing::{self, Row, duration, or_dash};
-use crate::cli::stream::{Command, Remove};
+use crate::cli::stream::{Command, Get, Remove};
 use crate::cli::values::ms;
 use crate::command_error::CommandError;
 use crate::out::{self, word};
-use port_common::entry_json::Text;
+use port_common::entry_json::{self, Text};
 
 pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
     match command {
@@ -31,6 +31,7 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
                 listing::print(streams, args.common.json).await
             }
         }),
+        Command::Get(args) => get(args),
         Command::Set(args) => crate::runtime::block_on(retention::set(args)),
         Command::Trim(args) => trim::run(args),
         Command::Erase(args) => erase::run(args),
@@ -41,6 +42,18 @@ pub(crate) fn run(command: &Command) -> Result<(), CommandError> {
         Command::Unschedule(args) => scheduled::cancel(args),
         Command::Defaults(command) => defaults::run(command),
     }
+}
+
+fn get(Get { stream, id, common }: &Get) -> Result<(), CommandError> {
+    let found = with_client(&common.cluster, async |client| client.get(stream.clone(), *id).await)?;
+    let entry =
+        found.ok_or_else(|| CommandError::request(format!("{stream} has no entry {id}")))?;
+    out::print(if common.json {
+        entry_json::line(id, &entry.fields).trim_end().to_owned()
+    } else {
+        format!("{id} {}", out::fields(&entry.fields))
+    });
+    Ok(())
 }
 
 fn remove(args: &Remove) -> Result<(), CommandError> {

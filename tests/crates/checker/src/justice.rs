@@ -6,6 +6,7 @@
 
 mod charges;
 pub mod outcomes;
+pub mod saves;
 mod shares;
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,7 @@ pub struct History {
     pub trims_ms: Vec<u64>,
     /// The backlog of the group, and the length of its stream at the same moment.
     pub backlogs: Vec<(u64, u64)>,
+    pub saves: saves::Saves,
 }
 
 /// The options of a policy that the checks need.
@@ -47,6 +49,7 @@ pub struct Policy {
     pub is_fair: bool,
     /// Whether it has ORDERBY or FAIRBY.
     pub has_keys: bool,
+    pub start_within_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug)]

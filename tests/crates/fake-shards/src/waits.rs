@@ -34,7 +34,7 @@ impl Waits {
         }
         for (query, woken) in self.open.values_mut().filter(|(query, _)| state.is_ready(query)) {
             if let Some(woken) = woken.take() {
-                let is_for_job = matches!(query, Query::Jobs { .. });
+                let is_for_job = query.named_jobs().is_some();
                 // The read may have ended.
                 let _ = woken.send(if is_for_job { Wake::Applied } else { Wake::Hint });
             }

@@ -2,7 +2,8 @@
 //! operator changes the policy, trims, redrives, restarts nodes and causes outages. Then
 //! [`checker::justice`] judges by what each handler really did.
 //!
-//! With `--outcomes` the group also has outcomes and priorities, and jobs are cancelled. Then [`justice::outcomes`] judges.
+//! With `--outcomes` the group also has outcomes and priorities, and jobs save values, expire, are replaced and are cancelled.
+//! Then [`justice::outcomes`] judges.
 
 mod ends;
 mod links;

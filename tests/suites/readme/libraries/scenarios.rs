@@ -104,7 +104,7 @@ fn workers_producers_followers_and_waits_behave_alike() {
     let libraries = (0..DRIVERS_COUNT).flat_map(|_| 0..LIBRARIES.len());
     let mut players = Vec::from_iter(libraries.map(|library| Player::new(library, None)));
     let cluster = Cluster::start(&Options::one_node()).unwrap();
-    let scenarios = ["outages", "workers", "batches", "readers"].map(table::read);
+    let scenarios = ["outages", "workers", "batches", "readers", "jobs"].map(table::read);
     play_all(&stage_of(&cluster, 0), &scenarios.concat(), &mut players, || {});
     play_failover(&mut players, Node::kill);
     play_failover(&mut players, |leader| leader.freeze());

@@ -8,8 +8,8 @@ from typing_extensions import TypeForm
 
 from .._append_multi import StreamAppend, append_multi
 from .._append_queue import Request
-from .._cursor import FollowOptions, ReadOptions, follow_cursor, read_cursor
-from .._entry import Entry, Fields, Seconds, last_entry_in
+from .._cursor import FollowOptions, ReadOptions, entry_cursor, follow_cursor, read_cursor
+from .._entry import Entry, Fields, Seconds, entry_in, job_id_message
 from .._erasure import Erased, EraseOptions, erase
 from .._nodes import Call, Method
 from .._requests import AppendOptions, append_all_request, append_request
@@ -24,7 +24,7 @@ from .._stream_calls import (
     issue_token,
 )
 from .._tracing import tracing_of
-from ..v1.reads_pb2 import LastEntryRequest
+from ..v1.reads_pb2 import GetEntryRequest, LastEntryRequest
 from ._group import Group
 from ._reading import Entries
 from ._stream import Stream
@@ -97,8 +97,11 @@ class Client:
     async def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
         """Appends an entry after a `delay`, `at` a time, `every` so often, or by `cron` in a `zone`. Returns its name.
 
-        An entry that waits under the same `name` stays, unless you `replace` it. `every` and `cron` need a name. The
-        metadata of an `UnknownOutcome` has the name.
+        An entry that waits under the same `name` stays, unless you `replace` it. With `max_wait`, it is then due at most that long
+        after the first of the calls. `every` and `cron` need a name. The metadata of an `UnknownOutcome` has the name.
+
+        With a `request_id` in place of a name, a later call of the same `producer` schedules nothing, and a group's `state`, `wait`,
+        `watch` and `cancel` find the job by it.
         """
         return await self._transport.run(schedule(stream, fields, when, self._transport.timeout, self._tracing))
 
@@ -120,8 +123,16 @@ class Client:
         """The newest entry; None if the stream has none."""
         response = await self._transport.session.shared_reads.read_async(LastEntryRequest(stream=stream))
         if response is not None:
-            return last_entry_in(response)
+            return entry_in(response)
         entries = [entry async for entry in self.read(stream, reverse=True, limit=1)]
+        return entries[0] if entries else None
+
+    async def get(self, stream: str, entry_id: str) -> Entry | None:
+        """The entry with this id; None if the stream has none."""
+        request = GetEntryRequest(stream=stream, id=job_id_message(entry_id))
+        if (response := await self._transport.session.shared_reads.read_async(request)) is not None:
+            return entry_in(response)
+        entries = [entry async for entry in Entries(self._transport, entry_cursor(request), lambda entry: entry)]
         return entries[0] if entries else None
 
     def follow(self, stream: str, **options: Unpack[FollowOptions]) -> Entries:

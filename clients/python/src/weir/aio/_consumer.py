@@ -15,6 +15,7 @@ from .._handlers import Tasks
 from .._node import Connection, Node
 from .._nodes import FIRST_ATTEMPT, pauses
 from .._runs import Run
+from .._saving import Save
 from .._steps import drive_async
 from .._worker_plan import WorkerPlan
 from .._worker_state import WorkerState
@@ -58,6 +59,13 @@ class Consumer:
     def _finish(self, runs: list[Run], error: BaseException | None) -> bool:
         self._notify()
         return self._state.finish(runs, error)
+
+    def _queue_save(self, run: Run, save: Save) -> None:
+        def queue() -> None:
+            self._notify()
+            self._state.queue_save(run, save)
+
+        self._session.loop.call_soon_threadsafe(queue)
 
     def _notify(self) -> None:
         self._changed.set()
@@ -108,7 +116,7 @@ class Consumer:
                 call.note(response)
                 self._state.follow_leader(self._session.nodes, node, response)
                 if response.deliveries:
-                    self._state.accept(self._plan.runs_of(response))
+                    self._state.accept(self._plan.runs_of(response, self._queue_save), can_save=response.saved_bytes_max > 0)
                     self._notify()
                 if response.revoked_tokens:
                     self._state.revoke(response.revoked_tokens)

@@ -1,11 +1,16 @@
 """`Group` for asyncio."""
 
-from typing import Self, Unpack
+from collections.abc import AsyncIterator
+from typing import Self, Unpack, overload
 
-from .._entry import Seconds, ms
-from .._group_calls import Depth, GroupCalls, JobType, Redriven
+from .._entry import Seconds
+from .._group_calls import CancelOptions, CancelSelection, Depth, GroupCalls, JobType
+from .._job_names import ByRequest, job_name
 from .._job_state import JobState
 from .._policy import Options
+from .._selected_jobs import ListedJob, Redriven
+from .._selection import Selection
+from .._waits import Wait
 from .._worker_plan import WorkerPlan
 from ._transport import Transport
 from ._worker import Worker
@@ -37,32 +42,62 @@ class Group(GroupCalls[Transport, Worker, JobType]):
         """Counts the jobs that wait, the pending ones and the dead letters."""
         return await self._transport.run(self._depth())
 
-    async def state(self, job_id: str) -> JobState:
-        """The state of a job. Without `keep_outcomes`, one that has ended is `unknown`."""
-        return await self._transport.run(self._state(job_id))
+    async def state(self, job_id: str | None = None, **request: Unpack[ByRequest]) -> JobState:
+        """The state of a job. Without `keep_outcomes`, one that has ended is `unknown`.
 
-    async def wait(self, job_id: str, *, timeout: Seconds | None = None) -> JobState:
+        Here and in `wait`, `watch` and `cancel`, a `request_id` with its `producer` can stand for the id, for as long as the stream
+        remembers it. Until such a job is due, it is `scheduled`.
+        """
+        return await self._transport.run(self._state(job_name(job_id, **request)))
+
+    async def wait(self, job_id: str | None = None, *, timeout: Seconds | None = None, **request: Unpack[ByRequest]) -> JobState:
         """Waits until a job is done, dead or cancelled, through any outage of the cluster. All waits share their calls.
 
         Raises `TimeoutError` after `timeout`, and `NoOutcome` if the job is unknown or the group lacks `keep_outcomes`.
         """
-        return await self._transport.session.waits.wait((self.stream, self.name), job_id, None if timeout is None else ms(timeout) / 1000)
+        return await self._next_state(self._wait_for(job_name(job_id, **request), timeout))
 
-    async def cancel(self, job_id: str, *, reason: str = "") -> JobState:
+    async def watch(self, job_id: str | None = None, *, timeout: Seconds | None = None, **request: Unpack[ByRequest]) -> AsyncIterator[JobState]:
+        """As `wait`, but it yields the state now, and after each delivery, retry and save. It may skip states, but never the end."""
+        wait = self._wait_for(job_name(job_id, **request), timeout, seen_version=0)
+        while not (state := await self._next_state(wait)).has_ended:
+            yield state
+        yield state
+
+    async def _next_state(self, wait: Wait) -> JobState:
+        return await self._transport.session.waits.wait(wait, self._transport.call)
+
+    async def jobs(self, **selection: Unpack[Selection]) -> AsyncIterator[ListedJob]:
+        """The jobs in a `state`, or all but the unknown ones, with the options by which `read` selects entries. The oldest comes first."""
+        listing = self._listing(selection)
+        while not listing.is_done:
+            for job in await self._transport.run(listing.next_page()):
+                yield job
+
+    @overload
+    async def cancel(self, job_id: str, *, reason: str = "") -> JobState: ...
+    @overload
+    async def cancel(self, *, request_id: str, producer: str = "app", reason: str = "") -> JobState: ...
+    @overload
+    async def cancel(self, *, reason: str = "", **selection: Unpack[CancelSelection]) -> int: ...
+    async def cancel(self, job_id: str | None = None, *, reason: str = "", **options: Unpack[CancelOptions]) -> JobState | int:
         """Ends a job that is not done, and returns the state in which it was. After `running`, the work may still happen.
 
         A dead job's dead letter is deleted. If a node fails meanwhile, the call is repeated. It may then find that it has already
         cancelled the job, or raise `UnknownOutcome` if the group keeps no outcomes.
-        """
-        return await self._transport.run(self._cancel(job_id, reason))
 
-    async def redrive(self, *, add_missing: bool = False) -> Redriven:
-        """Gives all its dead letters back to the group.
+        With a selection as for `jobs`, it cancels all matches that exist now, and returns their number. Without a `state`, those are the
+        jobs that have yet to end. `dry_run` only counts.
+        """
+        return await self._transport.run(self._cancel(job_id, reason, options))
+
+    async def redrive(self, *, add_missing: bool = False, afresh: bool = False, **selection: Unpack[Selection]) -> Redriven:
+        """Gives its dead letters back to the group: all, or those of a selection as for `jobs`. With `afresh`, they lose their saved values.
 
         Raises `LettersKept` if some stay, because their entries no longer exist. `add_missing` appends those anew, and the
         stream's other groups skip them.
         """
-        return await self._transport.run(self._redrive(add_missing))
+        return await self._transport.run(self._redrive(add_missing, afresh, selection))
 
     def _worker_for(self, plan: WorkerPlan) -> Worker:
         return Worker(self._transport, plan)

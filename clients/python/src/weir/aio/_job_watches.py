@@ -30,7 +30,7 @@ class JobWatches:
         self._by_address: dict[str, _Call] = {}
 
     def watch(self, wait: Wait, report: Report) -> Callable[[], None]:
-        """Calls `report` once the job has ended or can get no outcome. Returns a function that withdraws the watch."""
+        """Calls `report` once the job has ended, has changed for a watch, or can get no outcome. Returns a function that withdraws the watch."""
         node = self._nodes.node_for(wait.names[0])
         call = self._by_address.get(node.address)
         if not call or call.has_ended:
@@ -56,7 +56,7 @@ class _Call:
 
     def add(self, wait: Wait, report: Report) -> Callable[[], None]:
         number = next(self._numbers)
-        self._added.append(JobWait(number=number, stream=wait.names[0], group=wait.names[1], id=wait.id))
+        self._added.append(JobWait(number=number, stream=wait.names[0], group=wait.names[1], id=wait.id, seen_version=wait.seen_version))
         self._reports[number] = report
         self._changed.set()
         return lambda: self._withdraw(number)

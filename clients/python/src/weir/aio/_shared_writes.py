@@ -139,7 +139,7 @@ class SharedWrites:
             results = iter(())
         for name, run in runs.items():
             tried = [it for _, it in zip(run, results, strict=False)]
-            # No write is repeated behind a later one that is final.
+            # A write fails if a later one of its run is final, since repeating it would change their order.
             final_count = max((at + 1 for at, it in enumerate(tried) if it.is_final), default=0)
             for waiting, outcome, _ in tried[:final_count]:
                 self._finish(waiting, self._nodes.last_error(outcome) if isinstance(outcome, Failure) else outcome)
@@ -201,7 +201,7 @@ class SharedWrites:
 def _name_of(request: SmallWrite) -> _Name:
     if isinstance(request, CancelJobRequest):
         return request.stream, request.group, request.id.ms, request.id.seq
-    return request.stream, request.name
+    return request.stream, request.name or getattr(request, "request_id", "")
 
 
 def _message_of(request: Message) -> Write:

@@ -12,13 +12,12 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from .._entry import job_id_message
 from .._errors import Error
 from .._job_state import JobState
 from .._nodes import Call
 from .._shared_reads import BATCH_COUNT_MAX
 from .._steps import drive_async
-from .._waits import FIRST_READ_TIME, READ_AGAIN_AFTER, Names, Wait, read_jobs
+from .._waits import FIRST_READ_TIME, READ_AGAIN_AFTER, Names, Wait, first_reads, read_jobs
 from ..v1 import groups_pb2
 from ._job_watches import JobWatches
 
@@ -47,8 +46,17 @@ class AsyncWaits:
         self._watches = watches
         self._by_group: dict[Names, _GroupWaits] = {}
 
-    async def wait(self, names: Names, job_id: str, timeout: float | None) -> JobState:
-        wait = Wait(names, job_id_message(job_id), timeout)
+    async def wait(self, wait: Wait, call: Callable[[Call], Awaitable[object]]) -> JobState:
+        """`call` makes a call that may share its message with others."""
+        try:
+            async with asyncio.timeout(None if wait.timeout is None else wait.left_of(wait.time_limit)):
+                state = await drive_async(first_reads(wait), lambda step: call(step) if isinstance(step, Call) else asyncio.sleep(step))
+                return state or await self._reported(wait)
+        except TimeoutError:
+            raise wait.timeout_error() from None
+
+    async def _reported(self, wait: Wait) -> JobState:
+        names = wait.names
         if names not in self._by_group or self._by_group[names].reading.done():
             self._by_group[names] = _GroupWaits(names, self._call, self._watches)
         waits = self._by_group[names]
@@ -56,10 +64,7 @@ class AsyncWaits:
         waits.count += 1
         try:
             waits.read_later(entry)
-            async with asyncio.timeout(wait.time_limit):
-                return await entry.outcome
-        except TimeoutError:
-            raise wait.timeout_error() from None
+            return await entry.outcome
         finally:
             waits.remove(entry)
             if not waits.count and self._by_group.get(names) is waits:
@@ -109,13 +114,16 @@ class _GroupWaits:
             self._note(entry, job)
 
     def _note(self, entry: _Open, job: groups_pb2.Job) -> None:
+        # A read that was under way must not change a watch that has gone on to its next wait.
+        if entry.outcome.done():
+            return
         try:
             state = entry.wait.state_in(job)
         except (Error, TimeoutError) as error:
             return entry.fail(error)
         if state is None:
             self.read_later(entry)
-        elif not entry.outcome.done():
+        else:
             entry.outcome.set_result(state)
 
     def _unschedule(self, entry: _Open) -> None:

@@ -65,20 +65,22 @@ class WaitForJobsRequest(_message.Message):
     def __init__(self, waits: _Optional[_Iterable[_Union[JobWait, _Mapping]]] = ..., withdrawn: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class JobWait(_message.Message):
-    __slots__ = ("number", "stream", "stream_bytes", "group", "group_bytes", "id")
+    __slots__ = ("number", "stream", "stream_bytes", "group", "group_bytes", "id", "seen_version")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
+    SEEN_VERSION_FIELD_NUMBER: _ClassVar[int]
     number: int
     stream: str
     stream_bytes: bytes
     group: str
     group_bytes: bytes
     id: _types_pb2.EntryId
-    def __init__(self, number: _Optional[int] = ..., stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ...) -> None: ...
+    seen_version: int
+    def __init__(self, number: _Optional[int] = ..., stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., seen_version: _Optional[int] = ...) -> None: ...
 
 class WaitForJobsResponse(_message.Message):
     __slots__ = ("results", "leaders")

@@ -16,6 +16,7 @@ class Action(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     EXTEND: _ClassVar[Action]
     DEAD_LETTER: _ClassVar[Action]
     RELEASE: _ClassVar[Action]
+    SAVE: _ClassVar[Action]
 
 class SettleResult(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -23,6 +24,7 @@ class SettleResult(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SETTLED: _ClassVar[SettleResult]
     NOT_YOURS: _ClassVar[SettleResult]
     PARKED: _ClassVar[SettleResult]
+    NOT_SAVED: _ClassVar[SettleResult]
 
 class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -35,16 +37,19 @@ class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     JOB_STATE_DEAD: _ClassVar[JobState]
     JOB_STATE_CANCELLED: _ClassVar[JobState]
     JOB_STATE_UNKNOWN: _ClassVar[JobState]
+    JOB_STATE_SCHEDULED: _ClassVar[JobState]
 ACTION_UNSPECIFIED: Action
 ACK: Action
 RETRY: Action
 EXTEND: Action
 DEAD_LETTER: Action
 RELEASE: Action
+SAVE: Action
 SETTLE_RESULT_UNSPECIFIED: SettleResult
 SETTLED: SettleResult
 NOT_YOURS: SettleResult
 PARKED: SettleResult
+NOT_SAVED: SettleResult
 JOB_STATE_UNSPECIFIED: JobState
 JOB_STATE_WAITING: JobState
 JOB_STATE_RUNNING: JobState
@@ -54,9 +59,10 @@ JOB_STATE_DONE: JobState
 JOB_STATE_DEAD: JobState
 JOB_STATE_CANCELLED: JobState
 JOB_STATE_UNKNOWN: JobState
+JOB_STATE_SCHEDULED: JobState
 
 class Policy(_message.Message):
-    __slots__ = ("ack_wait_ms", "backoff_ms", "deliveries_max", "dead_letter_stream", "dead_letter_stream_bytes", "protect", "controls", "quotas", "job_options", "no_protect")
+    __slots__ = ("ack_wait_ms", "backoff_ms", "deliveries_max", "dead_letter_stream", "dead_letter_stream_bytes", "protect", "controls", "quotas", "job_options", "no_protect", "start_within_ms", "newest_wins")
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     BACKOFF_MS_FIELD_NUMBER: _ClassVar[int]
     DELIVERIES_MAX_FIELD_NUMBER: _ClassVar[int]
@@ -67,6 +73,8 @@ class Policy(_message.Message):
     QUOTAS_FIELD_NUMBER: _ClassVar[int]
     JOB_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     NO_PROTECT_FIELD_NUMBER: _ClassVar[int]
+    START_WITHIN_MS_FIELD_NUMBER: _ClassVar[int]
+    NEWEST_WINS_FIELD_NUMBER: _ClassVar[int]
     ack_wait_ms: int
     backoff_ms: _containers.RepeatedScalarFieldContainer[int]
     deliveries_max: int
@@ -77,7 +85,9 @@ class Policy(_message.Message):
     quotas: Quotas
     job_options: JobOptions
     no_protect: bool
-    def __init__(self, ack_wait_ms: _Optional[int] = ..., backoff_ms: _Optional[_Iterable[int]] = ..., deliveries_max: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., dead_letter_stream_bytes: _Optional[bytes] = ..., protect: bool = ..., controls: _Optional[_Union[Controls, _Mapping]] = ..., quotas: _Optional[_Union[Quotas, _Mapping]] = ..., job_options: _Optional[_Union[JobOptions, _Mapping]] = ..., no_protect: bool = ...) -> None: ...
+    start_within_ms: int
+    newest_wins: bool
+    def __init__(self, ack_wait_ms: _Optional[int] = ..., backoff_ms: _Optional[_Iterable[int]] = ..., deliveries_max: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., dead_letter_stream_bytes: _Optional[bytes] = ..., protect: bool = ..., controls: _Optional[_Union[Controls, _Mapping]] = ..., quotas: _Optional[_Union[Quotas, _Mapping]] = ..., job_options: _Optional[_Union[JobOptions, _Mapping]] = ..., no_protect: bool = ..., start_within_ms: _Optional[int] = ..., newest_wins: bool = ...) -> None: ...
 
 class JobOptions(_message.Message):
     __slots__ = ("priority_by", "priority_by_bytes", "keep_outcomes_ms")
@@ -412,14 +422,16 @@ class GetHoldsRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., keys_max: _Optional[int] = ...) -> None: ...
 
 class Delivery(_message.Message):
-    __slots__ = ("entry", "token", "deliveries")
+    __slots__ = ("entry", "token", "deliveries", "saved")
     ENTRY_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     DELIVERIES_FIELD_NUMBER: _ClassVar[int]
+    SAVED_FIELD_NUMBER: _ClassVar[int]
     entry: _types_pb2.Entry
     token: str
     deliveries: int
-    def __init__(self, entry: _Optional[_Union[_types_pb2.Entry, _Mapping]] = ..., token: _Optional[str] = ..., deliveries: _Optional[int] = ...) -> None: ...
+    saved: bytes
+    def __init__(self, entry: _Optional[_Union[_types_pb2.Entry, _Mapping]] = ..., token: _Optional[str] = ..., deliveries: _Optional[int] = ..., saved: _Optional[bytes] = ...) -> None: ...
 
 class FetchRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "entries_max", "bytes_max", "wait_ms", "message_bytes_max")
@@ -468,20 +480,24 @@ class RetryRules(_message.Message):
     def __init__(self, has_backoff: bool = ..., deliveries_max: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., is_ordered: bool = ..., result_bytes_max: _Optional[int] = ...) -> None: ...
 
 class Settlement(_message.Message):
-    __slots__ = ("token", "action", "delay_ms", "reason", "result", "result_dropped")
+    __slots__ = ("token", "action", "delay_ms", "reason", "result", "result_dropped", "saved", "save_number")
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     RESULT_DROPPED_FIELD_NUMBER: _ClassVar[int]
+    SAVED_FIELD_NUMBER: _ClassVar[int]
+    SAVE_NUMBER_FIELD_NUMBER: _ClassVar[int]
     token: str
     action: Action
     delay_ms: int
     reason: str
     result: bytes
     result_dropped: bool
-    def __init__(self, token: _Optional[str] = ..., action: _Optional[_Union[Action, str]] = ..., delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ...) -> None: ...
+    saved: bytes
+    save_number: int
+    def __init__(self, token: _Optional[str] = ..., action: _Optional[_Union[Action, str]] = ..., delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ..., saved: _Optional[bytes] = ..., save_number: _Optional[int] = ...) -> None: ...
 
 class SettleRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "settlements")
@@ -534,7 +550,7 @@ class ConsumeRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., consumer: _Optional[str] = ..., credit_entries: _Optional[int] = ..., credit_bytes: _Optional[int] = ..., settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ..., message_bytes_max: _Optional[int] = ..., stop: bool = ..., heartbeat_ms: _Optional[int] = ..., watch_tokens: bool = ..., held_tokens: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ConsumeResponse(_message.Message):
-    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped", "retry_rules", "heartbeat_ms", "revoked_tokens", "leader")
+    __slots__ = ("deliveries", "ack_wait_ms", "results", "can_stop", "stopped", "retry_rules", "heartbeat_ms", "revoked_tokens", "leader", "saved_bytes_max")
     DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     ACK_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     RESULTS_FIELD_NUMBER: _ClassVar[int]
@@ -544,6 +560,7 @@ class ConsumeResponse(_message.Message):
     HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
     REVOKED_TOKENS_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
+    SAVED_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     deliveries: _containers.RepeatedCompositeFieldContainer[Delivery]
     ack_wait_ms: int
     results: _containers.RepeatedScalarFieldContainer[SettleResult]
@@ -553,7 +570,8 @@ class ConsumeResponse(_message.Message):
     heartbeat_ms: int
     revoked_tokens: _containers.RepeatedScalarFieldContainer[str]
     leader: _types_pb2.Leader
-    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ..., heartbeat_ms: _Optional[int] = ..., revoked_tokens: _Optional[_Iterable[str]] = ..., leader: _Optional[_Union[_types_pb2.Leader, _Mapping]] = ...) -> None: ...
+    saved_bytes_max: int
+    def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ..., ack_wait_ms: _Optional[int] = ..., results: _Optional[_Iterable[_Union[SettleResult, str]]] = ..., can_stop: bool = ..., stopped: bool = ..., retry_rules: _Optional[_Union[RetryRules, _Mapping]] = ..., heartbeat_ms: _Optional[int] = ..., revoked_tokens: _Optional[_Iterable[str]] = ..., leader: _Optional[_Union[_types_pb2.Leader, _Mapping]] = ..., saved_bytes_max: _Optional[int] = ...) -> None: ...
 
 class ListPendingRequest(_message.Message):
     __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "consumer", "idle_ms_min", "page_size", "page_token")
@@ -632,7 +650,7 @@ class RequeueResponse(_message.Message):
     def __init__(self, requeued: _Optional[int] = ..., freed: _Optional[int] = ...) -> None: ...
 
 class RedriveRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids", "all", "add_missing", "page_token")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids", "all", "add_missing", "page_token", "selection", "afresh")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
@@ -641,6 +659,8 @@ class RedriveRequest(_message.Message):
     ALL_FIELD_NUMBER: _ClassVar[int]
     ADD_MISSING_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    SELECTION_FIELD_NUMBER: _ClassVar[int]
+    AFRESH_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
@@ -649,7 +669,9 @@ class RedriveRequest(_message.Message):
     all: bool
     add_missing: bool
     page_token: bytes
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ..., all: bool = ..., add_missing: bool = ..., page_token: _Optional[bytes] = ...) -> None: ...
+    selection: Selection
+    afresh: bool
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ..., all: bool = ..., add_missing: bool = ..., page_token: _Optional[bytes] = ..., selection: _Optional[_Union[Selection, _Mapping]] = ..., afresh: bool = ...) -> None: ...
 
 class RedriveResponse(_message.Message):
     __slots__ = ("redriven", "kept", "next_page_token")
@@ -662,7 +684,7 @@ class RedriveResponse(_message.Message):
     def __init__(self, redriven: _Optional[int] = ..., kept: _Optional[int] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
 
 class Job(_message.Message):
-    __slots__ = ("id", "state", "keeps_outcomes", "waits_for", "blocking_id", "consumer", "deliveries", "due_in_ms", "reason", "result", "result_dropped", "ended_ms", "snoozed")
+    __slots__ = ("id", "state", "keeps_outcomes", "waits_for", "blocking_id", "consumer", "deliveries", "due_in_ms", "reason", "result", "result_dropped", "ended_ms", "snoozed", "saved", "version", "scheduled_name")
     ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     KEEPS_OUTCOMES_FIELD_NUMBER: _ClassVar[int]
@@ -676,6 +698,9 @@ class Job(_message.Message):
     RESULT_DROPPED_FIELD_NUMBER: _ClassVar[int]
     ENDED_MS_FIELD_NUMBER: _ClassVar[int]
     SNOOZED_FIELD_NUMBER: _ClassVar[int]
+    SAVED_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULED_NAME_FIELD_NUMBER: _ClassVar[int]
     id: _types_pb2.EntryId
     state: JobState
     keeps_outcomes: bool
@@ -689,21 +714,34 @@ class Job(_message.Message):
     result_dropped: bool
     ended_ms: int
     snoozed: bool
-    def __init__(self, id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., state: _Optional[_Union[JobState, str]] = ..., keeps_outcomes: bool = ..., waits_for: _Optional[str] = ..., blocking_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., consumer: _Optional[str] = ..., deliveries: _Optional[int] = ..., due_in_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ..., ended_ms: _Optional[int] = ..., snoozed: bool = ...) -> None: ...
+    saved: bytes
+    version: int
+    scheduled_name: str
+    def __init__(self, id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., state: _Optional[_Union[JobState, str]] = ..., keeps_outcomes: bool = ..., waits_for: _Optional[str] = ..., blocking_id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., consumer: _Optional[str] = ..., deliveries: _Optional[int] = ..., due_in_ms: _Optional[int] = ..., reason: _Optional[str] = ..., result: _Optional[bytes] = ..., result_dropped: bool = ..., ended_ms: _Optional[int] = ..., snoozed: bool = ..., saved: _Optional[bytes] = ..., version: _Optional[int] = ..., scheduled_name: _Optional[str] = ...) -> None: ...
+
+class JobRequest(_message.Message):
+    __slots__ = ("producer", "request_id")
+    PRODUCER_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    producer: str
+    request_id: str
+    def __init__(self, producer: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class GetJobsRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "ids", "request")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
     IDS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
     group_bytes: bytes
     ids: _containers.RepeatedCompositeFieldContainer[_types_pb2.EntryId]
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ...) -> None: ...
+    request: JobRequest
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ..., request: _Optional[_Union[JobRequest, _Mapping]] = ...) -> None: ...
 
 class GetJobsResponse(_message.Message):
     __slots__ = ("jobs",)
@@ -712,33 +750,115 @@ class GetJobsResponse(_message.Message):
     def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ...) -> None: ...
 
 class WaitForJobRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "id", "wait_ms")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "id", "wait_ms", "request", "seen_version")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    SEEN_VERSION_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
     group_bytes: bytes
     id: _types_pb2.EntryId
     wait_ms: int
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., wait_ms: _Optional[int] = ...) -> None: ...
+    request: JobRequest
+    seen_version: int
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., wait_ms: _Optional[int] = ..., request: _Optional[_Union[JobRequest, _Mapping]] = ..., seen_version: _Optional[int] = ...) -> None: ...
 
 class CancelJobRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "id", "reason")
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "id", "reason", "request")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     group: str
     group_bytes: bytes
     id: _types_pb2.EntryId
     reason: str
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., reason: _Optional[str] = ...) -> None: ...
+    request: JobRequest
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., id: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., reason: _Optional[str] = ..., request: _Optional[_Union[JobRequest, _Mapping]] = ...) -> None: ...
+
+class Selection(_message.Message):
+    __slots__ = ("after", "end", "filter", "having", "state")
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    FILTER_FIELD_NUMBER: _ClassVar[int]
+    HAVING_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    after: _types_pb2.EntryId
+    end: _types_pb2.EntryId
+    filter: str
+    having: str
+    state: str
+    def __init__(self, after: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., end: _Optional[_Union[_types_pb2.EntryId, _Mapping]] = ..., filter: _Optional[str] = ..., having: _Optional[str] = ..., state: _Optional[str] = ...) -> None: ...
+
+class ListJobsRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "selection", "page_size", "page_token")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SELECTION_FIELD_NUMBER: _ClassVar[int]
+    PAGE_SIZE_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    selection: Selection
+    page_size: int
+    page_token: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., selection: _Optional[_Union[Selection, _Mapping]] = ..., page_size: _Optional[int] = ..., page_token: _Optional[bytes] = ...) -> None: ...
+
+class ListJobsResponse(_message.Message):
+    __slots__ = ("jobs", "next_page_token")
+    JOBS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    jobs: _containers.RepeatedCompositeFieldContainer[ListedJob]
+    next_page_token: bytes
+    def __init__(self, jobs: _Optional[_Iterable[_Union[ListedJob, _Mapping]]] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
+
+class ListedJob(_message.Message):
+    __slots__ = ("job", "entry")
+    JOB_FIELD_NUMBER: _ClassVar[int]
+    ENTRY_FIELD_NUMBER: _ClassVar[int]
+    job: Job
+    entry: _types_pb2.Entry
+    def __init__(self, job: _Optional[_Union[Job, _Mapping]] = ..., entry: _Optional[_Union[_types_pb2.Entry, _Mapping]] = ...) -> None: ...
+
+class CancelJobsRequest(_message.Message):
+    __slots__ = ("stream", "stream_bytes", "group", "group_bytes", "selection", "reason", "dry_run", "page_token")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    GROUP_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SELECTION_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    stream_bytes: bytes
+    group: str
+    group_bytes: bytes
+    selection: Selection
+    reason: str
+    dry_run: bool
+    page_token: bytes
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., selection: _Optional[_Union[Selection, _Mapping]] = ..., reason: _Optional[str] = ..., dry_run: bool = ..., page_token: _Optional[bytes] = ...) -> None: ...
+
+class CancelJobsResponse(_message.Message):
+    __slots__ = ("cancelled", "next_page_token")
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    cancelled: int
+    next_page_token: bytes
+    def __init__(self, cancelled: _Optional[int] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...

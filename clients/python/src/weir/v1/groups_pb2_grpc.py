@@ -135,6 +135,16 @@ class GroupsStub(object):
                 request_serializer=weir_dot_v1_dot_groups__pb2.CancelJobRequest.SerializeToString,
                 response_deserializer=weir_dot_v1_dot_groups__pb2.Job.FromString,
                 _registered_method=True)
+        self.ListJobs = channel.unary_unary(
+                '/weir.v1.Groups/ListJobs',
+                request_serializer=weir_dot_v1_dot_groups__pb2.ListJobsRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_groups__pb2.ListJobsResponse.FromString,
+                _registered_method=True)
+        self.CancelJobs = channel.unary_unary(
+                '/weir.v1.Groups/CancelJobs',
+                request_serializer=weir_dot_v1_dot_groups__pb2.CancelJobsRequest.SerializeToString,
+                response_deserializer=weir_dot_v1_dot_groups__pb2.CancelJobsResponse.FromString,
+                _registered_method=True)
 
 
 class GroupsServicer(object):
@@ -287,7 +297,7 @@ class GroupsServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def WaitForJob(self, request, context):
-        """Returns the state of a job as soon as it has ended, or at the end of the wait. Returns at once if
+        """Returns the state of a job as soon as it has ended or changed, or at the end of the wait. Returns at once if
         the job is unknown, or if the group keeps no outcomes. It may be repeated after any error.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -297,6 +307,23 @@ class GroupsServicer(object):
     def CancelJob(self, request, context):
         """Ends a job unless it has ended, and returns the state in which it was. If that is RUNNING, the
         work may still happen. Other groups still get the entry.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListJobs(self, request, context):
+        """Returns the jobs that a selection matches, with their entries, ordered by id. One call examines
+        about 20,000 entries at most, so a page may be empty although more follow. It also needs the
+        permissions of `Streams.Range`.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CancelJobs(self, request, context):
+        """Cancels the jobs that a selection matches. One call is one bounded step, as in `ListJobs`, and
+        also needs its permissions. The steps end at the last id that existed at the first one.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -399,6 +426,16 @@ def add_GroupsServicer_to_server(servicer, server):
                     servicer.CancelJob,
                     request_deserializer=weir_dot_v1_dot_groups__pb2.CancelJobRequest.FromString,
                     response_serializer=weir_dot_v1_dot_groups__pb2.Job.SerializeToString,
+            ),
+            'ListJobs': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListJobs,
+                    request_deserializer=weir_dot_v1_dot_groups__pb2.ListJobsRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_groups__pb2.ListJobsResponse.SerializeToString,
+            ),
+            'CancelJobs': grpc.unary_unary_rpc_method_handler(
+                    servicer.CancelJobs,
+                    request_deserializer=weir_dot_v1_dot_groups__pb2.CancelJobsRequest.FromString,
+                    response_serializer=weir_dot_v1_dot_groups__pb2.CancelJobsResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -920,6 +957,60 @@ class Groups(object):
             '/weir.v1.Groups/CancelJob',
             weir_dot_v1_dot_groups__pb2.CancelJobRequest.SerializeToString,
             weir_dot_v1_dot_groups__pb2.Job.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListJobs(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Groups/ListJobs',
+            weir_dot_v1_dot_groups__pb2.ListJobsRequest.SerializeToString,
+            weir_dot_v1_dot_groups__pb2.ListJobsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CancelJobs(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/weir.v1.Groups/CancelJobs',
+            weir_dot_v1_dot_groups__pb2.CancelJobsRequest.SerializeToString,
+            weir_dot_v1_dot_groups__pb2.CancelJobsResponse.FromString,
             options,
             channel_credentials,
             insecure,

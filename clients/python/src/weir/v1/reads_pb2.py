@@ -27,7 +27,7 @@ from weir.v1 import streams_pb2 as weir_dot_v1_dot_streams__pb2
 from weir.v1 import types_pb2 as weir_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13weir/v1/reads.proto\x12\x07weir.v1\x1a\x14weir/v1/groups.proto\x1a\x15weir/v1/streams.proto\x1a\x13weir/v1/types.proto\"/\n\x0fReadManyRequest\x12\x1c\n\x05reads\x18\x01 \x03(\x0b\x32\r.weir.v1.Read\"\x80\x02\n\x04Read\x12/\n\nlast_entry\x18\x01 \x01(\x0b\x32\x19.weir.v1.LastEntryRequestH\x00\x12,\n\x08\x64\x65scribe\x18\x02 \x01(\x0b\x32\x18.weir.v1.DescribeRequestH\x00\x12\x35\n\rcount_entries\x18\x03 \x01(\x0b\x32\x1c.weir.v1.CountEntriesRequestH\x00\x12-\n\tget_group\x18\x04 \x01(\x0b\x32\x18.weir.v1.GetGroupRequestH\x00\x12+\n\x08get_jobs\x18\x05 \x01(\x0b\x32\x17.weir.v1.GetJobsRequestH\x00\x42\x06\n\x04read\"8\n\x10LastEntryRequest\x12\x0e\n\x06stream\x18\x01 \x01(\t\x12\x14\n\x0cstream_bytes\x18\x02 \x01(\x0c\"2\n\x11LastEntryResponse\x12\x1d\n\x05\x65ntry\x18\x01 \x01(\x0b\x32\x0e.weir.v1.Entry\"Z\n\x10ReadManyResponse\x12$\n\x07results\x18\x01 \x03(\x0b\x32\x13.weir.v1.ReadResult\x12 \n\x07leaders\x18\x02 \x03(\x0b\x32\x0f.weir.v1.Leader\"\xa7\x02\n\nReadResult\x12\x30\n\nlast_entry\x18\x01 \x01(\x0b\x32\x1a.weir.v1.LastEntryResponseH\x00\x12-\n\x08\x64\x65scribe\x18\x02 \x01(\x0b\x32\x19.weir.v1.DescribeResponseH\x00\x12\x36\n\rcount_entries\x18\x03 \x01(\x0b\x32\x1d.weir.v1.CountEntriesResponseH\x00\x12#\n\tget_group\x18\x04 \x01(\x0b\x32\x0e.weir.v1.GroupH\x00\x12,\n\x08get_jobs\x18\x05 \x01(\x0b\x32\x18.weir.v1.GetJobsResponseH\x00\x12#\n\x07\x66\x61ilure\x18\x0f \x01(\x0b\x32\x10.weir.v1.FailureH\x00\x42\x08\n\x06result2H\n\x05Reads\x12?\n\x08ReadMany\x12\x18.weir.v1.ReadManyRequest\x1a\x19.weir.v1.ReadManyResponseB\x1b\n\x07weir.v1P\x01Z\x0eweir/v1;weirv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13weir/v1/reads.proto\x12\x07weir.v1\x1a\x14weir/v1/groups.proto\x1a\x15weir/v1/streams.proto\x1a\x13weir/v1/types.proto\"/\n\x0fReadManyRequest\x12\x1c\n\x05reads\x18\x01 \x03(\x0b\x32\r.weir.v1.Read\"\xaf\x02\n\x04Read\x12/\n\nlast_entry\x18\x01 \x01(\x0b\x32\x19.weir.v1.LastEntryRequestH\x00\x12,\n\x08\x64\x65scribe\x18\x02 \x01(\x0b\x32\x18.weir.v1.DescribeRequestH\x00\x12\x35\n\rcount_entries\x18\x03 \x01(\x0b\x32\x1c.weir.v1.CountEntriesRequestH\x00\x12-\n\tget_group\x18\x04 \x01(\x0b\x32\x18.weir.v1.GetGroupRequestH\x00\x12+\n\x08get_jobs\x18\x05 \x01(\x0b\x32\x17.weir.v1.GetJobsRequestH\x00\x12-\n\tget_entry\x18\x06 \x01(\x0b\x32\x18.weir.v1.GetEntryRequestH\x00\x42\x06\n\x04read\"U\n\x0fGetEntryRequest\x12\x0e\n\x06stream\x18\x01 \x01(\t\x12\x14\n\x0cstream_bytes\x18\x02 \x01(\x0c\x12\x1c\n\x02id\x18\x03 \x01(\x0b\x32\x10.weir.v1.EntryId\"1\n\x10GetEntryResponse\x12\x1d\n\x05\x65ntry\x18\x01 \x01(\x0b\x32\x0e.weir.v1.Entry\"8\n\x10LastEntryRequest\x12\x0e\n\x06stream\x18\x01 \x01(\t\x12\x14\n\x0cstream_bytes\x18\x02 \x01(\x0c\"2\n\x11LastEntryResponse\x12\x1d\n\x05\x65ntry\x18\x01 \x01(\x0b\x32\x0e.weir.v1.Entry\"Z\n\x10ReadManyResponse\x12$\n\x07results\x18\x01 \x03(\x0b\x32\x13.weir.v1.ReadResult\x12 \n\x07leaders\x18\x02 \x03(\x0b\x32\x0f.weir.v1.Leader\"\xd7\x02\n\nReadResult\x12\x30\n\nlast_entry\x18\x01 \x01(\x0b\x32\x1a.weir.v1.LastEntryResponseH\x00\x12-\n\x08\x64\x65scribe\x18\x02 \x01(\x0b\x32\x19.weir.v1.DescribeResponseH\x00\x12\x36\n\rcount_entries\x18\x03 \x01(\x0b\x32\x1d.weir.v1.CountEntriesResponseH\x00\x12#\n\tget_group\x18\x04 \x01(\x0b\x32\x0e.weir.v1.GroupH\x00\x12,\n\x08get_jobs\x18\x05 \x01(\x0b\x32\x18.weir.v1.GetJobsResponseH\x00\x12.\n\tget_entry\x18\x06 \x01(\x0b\x32\x19.weir.v1.GetEntryResponseH\x00\x12#\n\x07\x66\x61ilure\x18\x0f \x01(\x0b\x32\x10.weir.v1.FailureH\x00\x42\x08\n\x06result2H\n\x05Reads\x12?\n\x08ReadMany\x12\x18.weir.v1.ReadManyRequest\x1a\x19.weir.v1.ReadManyResponseB\x1b\n\x07weir.v1P\x01Z\x0eweir/v1;weirv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,15 +38,19 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_READMANYREQUEST']._serialized_start=98
   _globals['_READMANYREQUEST']._serialized_end=145
   _globals['_READ']._serialized_start=148
-  _globals['_READ']._serialized_end=404
-  _globals['_LASTENTRYREQUEST']._serialized_start=406
-  _globals['_LASTENTRYREQUEST']._serialized_end=462
-  _globals['_LASTENTRYRESPONSE']._serialized_start=464
-  _globals['_LASTENTRYRESPONSE']._serialized_end=514
-  _globals['_READMANYRESPONSE']._serialized_start=516
-  _globals['_READMANYRESPONSE']._serialized_end=606
-  _globals['_READRESULT']._serialized_start=609
-  _globals['_READRESULT']._serialized_end=904
-  _globals['_READS']._serialized_start=906
-  _globals['_READS']._serialized_end=978
+  _globals['_READ']._serialized_end=451
+  _globals['_GETENTRYREQUEST']._serialized_start=453
+  _globals['_GETENTRYREQUEST']._serialized_end=538
+  _globals['_GETENTRYRESPONSE']._serialized_start=540
+  _globals['_GETENTRYRESPONSE']._serialized_end=589
+  _globals['_LASTENTRYREQUEST']._serialized_start=591
+  _globals['_LASTENTRYREQUEST']._serialized_end=647
+  _globals['_LASTENTRYRESPONSE']._serialized_start=649
+  _globals['_LASTENTRYRESPONSE']._serialized_end=699
+  _globals['_READMANYRESPONSE']._serialized_start=701
+  _globals['_READMANYRESPONSE']._serialized_end=791
+  _globals['_READRESULT']._serialized_start=794
+  _globals['_READRESULT']._serialized_end=1137
+  _globals['_READS']._serialized_start=1139
+  _globals['_READS']._serialized_end=1211
 # @@protoc_insertion_point(module_scope)

@@ -140,7 +140,7 @@ class AppendAllResponse(_message.Message):
     def __init__(self, ids: _Optional[_Iterable[_Union[_types_pb2.EntryId, _Mapping]]] = ...) -> None: ...
 
 class ScheduleRequest(_message.Message):
-    __slots__ = ("stream", "stream_bytes", "fields", "fields_text", "delay_ms", "time_ms", "repeat", "name", "name_bytes", "replace")
+    __slots__ = ("stream", "stream_bytes", "fields", "fields_text", "delay_ms", "time_ms", "repeat", "name", "name_bytes", "replace", "wait_ms_max", "producer", "request_id")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     STREAM_BYTES_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -151,6 +151,9 @@ class ScheduleRequest(_message.Message):
     NAME_FIELD_NUMBER: _ClassVar[int]
     NAME_BYTES_FIELD_NUMBER: _ClassVar[int]
     REPLACE_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_MAX_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     stream: str
     stream_bytes: bytes
     fields: _containers.RepeatedCompositeFieldContainer[_types_pb2.Field]
@@ -161,7 +164,10 @@ class ScheduleRequest(_message.Message):
     name: str
     name_bytes: bytes
     replace: bool
-    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., time_ms: _Optional[int] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ..., name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., replace: bool = ...) -> None: ...
+    wait_ms_max: int
+    producer: str
+    request_id: str
+    def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., fields: _Optional[_Iterable[_Union[_types_pb2.Field, _Mapping]]] = ..., fields_text: _Optional[_Iterable[_Union[TextField, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., time_ms: _Optional[int] = ..., repeat: _Optional[_Union[Repeat, _Mapping]] = ..., name: _Optional[str] = ..., name_bytes: _Optional[bytes] = ..., replace: bool = ..., wait_ms_max: _Optional[int] = ..., producer: _Optional[str] = ..., request_id: _Optional[str] = ...) -> None: ...
 
 class Repeat(_message.Message):
     __slots__ = ("every_ms", "cron", "zone", "no_overlap")

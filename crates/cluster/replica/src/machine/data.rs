@@ -348,6 +348,18 @@ impl Data {
         }
     }
 
+    fn log_new_deadlines(&mut self) {
+        for deadline in self.state.take_new_deadlines() {
+            tracing::info!(
+                shard = %self.blocks.source.shard,
+                key = ?String::from_utf8_lossy(&deadline.key),
+                group = ?String::from_utf8_lossy(&deadline.group),
+                late_jobs = deadline.late_count,
+                "a group has a new STARTWITHIN, which ends its late jobs as cancelled"
+            );
+        }
+    }
+
     /// Trims streams before the log entry is committed. Only a planted defect calls this.
     pub fn trim_early(&mut self, batch: &Batch) {
         let Self { state, blocks, .. } = self;
@@ -426,6 +438,7 @@ impl Machine for Data {
             self.next_due_changed.notify_one();
         }
         self.warn_of_expired_scheduled(expired_before);
+        self.log_new_deadlines();
         self.cursors.applied(&self.state, &self.blocks);
         self.shrink();
         Ok(outcomes)

@@ -124,6 +124,8 @@ kinds! {
     InvalidPriority = "invalid_priority",
     /// A consumer group has lately dropped outcomes or results of jobs for lack of room.
     OutcomesDropped = "outcomes_dropped",
+    /// A worker could lately not save a value for its job, for lack of room.
+    ValueNotSaved = "value_not_saved",
     /// A consumer group has lately not read the keys or priorities of its later jobs, because a node is short of memory.
     LookAheadStopped = "look_ahead_stopped",
     /// A stream forgets request ids so soon that a retry may be stored twice.

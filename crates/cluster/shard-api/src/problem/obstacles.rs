@@ -78,6 +78,12 @@ fn cause_of(obstacle: &Obstacle) -> Cause {
                      delivers, but later jobs wait whatever their keys and priorities"
                 )
         }
+        ObstacleKind::ValueNotSaved => {
+            group
+                + format!(
+                    " could not save a value for the job {id}, since a node is short of memory or disk space. If the job comes again, it has an older value or none"
+                )
+        }
         ObstacleKind::OutcomesDropped => {
             group
                 + format!(
@@ -129,6 +135,7 @@ fn remedy_for(kind: ObstacleKind) -> (ProblemKind, &'static str) {
             ProblemKind::LookAheadStopped,
             "let its workers drain it, or free memory; the group then goes on by itself",
         ),
+        ObstacleKind::ValueNotSaved => (ProblemKind::ValueNotSaved, "free memory or disk space"),
         ObstacleKind::OutcomesDropped => (
             ProblemKind::OutcomesDropped,
             "shorten the time with `weir group policy --keep-outcomes`, or free memory or disk space",
@@ -158,6 +165,7 @@ mod tests {
                 ObstacleKind::LacksField,
                 ObstacleKind::InvalidLevel,
                 ObstacleKind::OutcomesDropped,
+                ObstacleKind::ValueNotSaved,
                 ObstacleKind::CancelledKeepsKey,
                 ObstacleKind::LookAheadStopped,
                 ObstacleKind::SnoozesFillKey,

@@ -8,7 +8,9 @@ use base::Feature;
 use bytes::Bytes;
 use streams::command::{Command, GroupCommand, SettlementCommand};
 use streams::limits::POLICY_MS_MAX;
-use streams::policy::{OutOfRange, Policy, PolicyOption, Range, RedriveRange, Value};
+use streams::policy::{
+    OutOfRange, Policy, PolicyOption, Range, RedriveOptions, RedriveRange, Value,
+};
 use streams::query::Query;
 use streams::scripting::Edition;
 
@@ -17,7 +19,7 @@ use crate::protocol::arguments::{Args, ids, integer, interval_end, interval_star
 use crate::protocol::error::SyntaxError;
 
 /// The syntax of each option of XGROUP SETPOLICY.
-const FORMS: [&str; 13] = [
+const FORMS: [&str; 15] = [
     "ACKWAIT <ms>",
     "BACKOFF <ms>[,<ms>...]",
     "MAXDELIVER <n> DEADLETTER <key>",
@@ -31,6 +33,8 @@ const FORMS: [&str; 13] = [
     "PRIORITYBY <field>",
     "KEEPOUTCOMES <ms>",
     "NOPROTECT",
+    "STARTWITHIN <ms>",
+    "ORDERBY <field> NEWESTWINS",
 ];
 
 /// How many of [`FORMS`] the errors of scripts list. A script can store such an error, so its text never changes.
@@ -82,10 +86,27 @@ pub fn get(args: Args<'_>) -> Result<Query, SyntaxError> {
 }
 
 pub fn redrive(args: Args<'_>) -> Result<Command, SyntaxError> {
-    let (add_missing, rest) = match &args[3..] {
-        [option, rest @ ..] if is_word(option, "ADDMISSING") => (true, rest),
-        rest => (false, rest),
-    };
+    redrive_by(Author::Client, args)
+}
+
+/// Parses XGROUP REDRIVE with the syntax that this edition of scripts has.
+pub(crate) fn redrive_in(edition: Edition, args: Args<'_>) -> Result<Command, SyntaxError> {
+    redrive_by(Author::Script(edition), args)
+}
+
+fn redrive_by(author: Author, args: Args<'_>) -> Result<Command, SyntaxError> {
+    let mut options = RedriveOptions::default();
+    let mut rest = &args[3..];
+    while let [option, behind @ ..] = rest {
+        if is_word(option, "ADDMISSING") && !options.add_missing {
+            options.add_missing = true;
+        } else if is_word(option, "AFRESH") && author.has(Feature::SavedValues) {
+            options.afresh = true;
+        } else {
+            break;
+        }
+        rest = behind;
+    }
     if let [option, start, end] = rest
         && is_word(option, "RANGE")
     {
@@ -97,7 +118,7 @@ pub fn redrive(args: Args<'_>) -> Result<Command, SyntaxError> {
             start,
             end,
             origin: None,
-            add_missing,
+            options,
         })));
     }
     let [option, count, list @ ..] = rest else { return Err(SyntaxError::Syntax) };
@@ -108,7 +129,7 @@ pub fn redrive(args: Args<'_>) -> Result<Command, SyntaxError> {
     Ok(Command::Settlement(SettlementCommand::Redrive {
         key: args[2].clone(),
         ids: ids(found)?,
-        add_missing,
+        options,
     }))
 }
 
@@ -322,7 +343,7 @@ mod tests {
             Ok(Command::Settlement(SettlementCommand::Redrive {
                 key: "d".into(),
                 ids: ids.clone(),
-                add_missing,
+                options: RedriveOptions { add_missing, afresh: false },
             }))
         };
         assert_eq!(redrive(&args("XGROUP REDRIVE d IDS 2 5-1 6")), command(false));

@@ -8,6 +8,7 @@ use streams::query::Query;
 use streams::schedule::{Naming, Repeat, Schedule, When};
 use streams::scripting::Edition;
 
+use super::xgroup_jobs::request;
 use super::xgroup_policy::{between, set_once};
 use crate::protocol::arguments::{Args, id, integer, is_word};
 use crate::protocol::error::SyntaxError;
@@ -15,6 +16,7 @@ use crate::protocol::error::SyntaxError;
 const COUNT_DEFAULT: u64 = 100;
 
 const EVERY_FORM: &str = "EVERY <ms> NAME <name> [REPLACE] <field> <value> ...";
+const NAMING_FORM: &str = "IN <ms>|AT <unix-ms> IDMP <producer> <request-id>|NAME <name> REPLACE MAXWAIT <ms> <field> <value> ...";
 const CRON_FORM: &str = "CRON <expression> [TZ <zone>] NAME <name> [REPLACE] <field> <value> ...";
 
 /// Options of XADD that could be mistaken for the name of the first field. Unlike IFLAST, they are recognised
@@ -22,6 +24,9 @@ const CRON_FORM: &str = "CRON <expression> [TZ <zone>] NAME <name> [REPLACE] <fi
 const APPEND_OPTIONS: [&str; 5] = ["NOMKSTREAM", "MAXLEN", "MINID", "IDMP", "IDMPAUTO"];
 
 pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {
+    if let Some(command) = with_options_of_clients(args)? {
+        return Ok(command);
+    }
     if !is_word(&args[2], "CRON") {
         return schedule_in(Edition::NEWEST, args);
     }
@@ -34,6 +39,31 @@ pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {
     let cron = calendar::cron(&String::from_utf8_lossy(&args[3]), zone.as_deref())?;
     entry(Edition::NEWEST, args, Repeat::Cron(cron).into(), rest)
         .map_err(|error| error.with_form(CRON_FORM))
+}
+
+/// Parses XSCHEDULE with IDMP or MAXWAIT, which scripts don't have. `None` if it has neither. Both count only in
+/// capitals.
+fn with_options_of_clients(args: Args<'_>) -> Result<Option<Command>, SyntaxError> {
+    let (naming, fields) = match &args[4..] {
+        [option, producer, request_id, fields @ ..] if option == "IDMP" => {
+            (Naming::Request(request(producer, request_id)?.scheduled_name), fields)
+        }
+        rest => match naming(&args[2], rest) {
+            Ok((Naming::Replacing(name), [option, ms, fields @ ..])) if option == "MAXWAIT" => {
+                let wait_ms_max = between("MAXWAIT", 1, SCHEDULED_AHEAD_MS_MAX, ms)?;
+                (Naming::Debouncing { name, wait_ms_max }, fields)
+            }
+            Ok((_, [option, ..])) if option == "MAXWAIT" || option == "IDMP" => {
+                return Err(SyntaxError::Syntax.with_form(NAMING_FORM));
+            }
+            _ => return Ok(None),
+        },
+    };
+    let when = when(&args[2], &args[3]).map_err(|error| error.with_form(NAMING_FORM))?;
+    if fields.first().is_some_and(|it| it == "NAME" || it == "REPLACE") {
+        return Err(SyntaxError::Syntax.with_form(NAMING_FORM));
+    }
+    named_entry(Edition::NEWEST, args, when, naming, fields).map(Some)
 }
 
 /// Parses XSCHEDULE with the syntax that this edition (version) of scripts has.
@@ -64,6 +94,17 @@ fn entry(
     rest: &[Bytes],
 ) -> Result<Command, SyntaxError> {
     let (naming, fields) = naming(&args[2], rest)?;
+    named_entry(edition, args, when, naming, fields)
+}
+
+/// As [`entry`], for the arguments that follow the name.
+fn named_entry(
+    edition: Edition,
+    args: Args<'_>,
+    when: When,
+    naming: Naming,
+    fields: &[Bytes],
+) -> Result<Command, SyntaxError> {
     let (no_overlap, fields) = match fields {
         // With an even number of further arguments, it is the name of a field, as it has always been.
         [option, fields @ ..]

@@ -354,6 +354,10 @@ pub enum SyntaxError {
     DueTimeNegative,
     #[error("ERR syntax error, REPLACE must follow NAME <name>")]
     ReplaceWithoutName,
+    #[error("ERR a saved value may have at most {most} bytes, and this one has {0}", most = streams::limits::SAVED_BYTES_MAX)]
+    SavedTooLarge(usize),
+    #[error("ERR STATE must be one of {}", streams::jobs::JobState::NAMES.join(", "))]
+    NoSuchState,
     #[error("ERR NOOVERLAP needs EVERY or CRON, and stands behind NAME <name> [REPLACE]")]
     NoOverlapMisplaced,
     #[error("ERR syntax error, {0} is an option of XADD, which XSCHEDULE does not have")]

@@ -76,8 +76,15 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::PriorityBesideOrder => "ERR PRIORITYBY and ORDERBY exclude each other",
         Refusal::ProtectBesideNoProtect => "ERR PROTECT and NOPROTECT exclude each other",
+        Refusal::DeadlineBesideNewest => "ERR STARTWITHIN and NEWESTWINS exclude each other",
+        Refusal::StillScheduled { name } => {
+            let name = String::from_utf8_lossy(name);
+            return Cow::Owned(format!(
+                "ERR the job is still scheduled; remove it with XUNSCHEDULE and the name {name}"
+            ));
+        }
         Refusal::ScheduledDiffers => {
-            "ERR a different entry is scheduled under this name; add REPLACE to replace it"
+            "ERR a different entry is scheduled under this name or request id; add REPLACE to replace a named one"
         }
         Refusal::RequestIdReused { first_id, entries_count } => {
             return Cow::Owned(format!(

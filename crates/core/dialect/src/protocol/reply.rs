@@ -58,10 +58,7 @@ pub fn write(
 ) -> Option<Cow<'static, str>> {
     match reply {
         Reply::Ok => out.simple("OK"),
-        Reply::Nil => match form {
-            ReplyForm::NullString => out.null(),
-            ReplyForm::NullArray | ReplyForm::WaitAof => out.null_array(),
-        },
+        Reply::Nil => nil(out, form),
         Reply::Count(count) if form == ReplyForm::WaitAof => {
             out.array(2);
             out.unsigned(1);
@@ -85,7 +82,9 @@ pub fn write(
         Reply::Policy(None) => out.null(),
         Reply::Policy(Some(found)) => queues::policy(out, found),
         Reply::Holds(holds) => queues::holds(out, holds),
-        Reply::Jobs(jobs) => job::write(out, jobs),
+        Reply::Jobs(jobs) => job::write_first(out, jobs),
+        Reply::Job(job) => job::write_named(out, job),
+        Reply::Settled(results) => job::write_saved(out, results),
         Reply::Reasons(list) => queues::reasons(out, list),
         Reply::Scheduled(page) => queues::scheduled(out, page),
         Reply::Type(found) => out.simple(found.map_or("none", key_type::name)),
@@ -96,7 +95,6 @@ pub fn write(
         Reply::Redriven(done) => redriven(out, done),
         // No command of this port has these replies.
         Reply::Fetched { .. }
-        | Reply::Settled(_)
         | Reply::StreamPage(_)
         | Reply::GroupPage(_)
         | Reply::KeysAhead(_)
@@ -120,6 +118,13 @@ pub fn write(
         }
     }
     None
+}
+
+fn nil(out: &mut Writer<'_>, form: ReplyForm) {
+    match form {
+        ReplyForm::NullString => out.null(),
+        ReplyForm::NullArray | ReplyForm::WaitAof => out.null_array(),
+    }
 }
 
 /// `[cursor, keys]`.

@@ -3,6 +3,7 @@
 use streams::command::{Command, ReadGroup};
 use streams::query::Query;
 
+use crate::commands::xgroup_selections::SelectionRequest;
 use crate::commands::xread::MayBlock;
 use crate::protocol::arguments::Args;
 use crate::protocol::error::SyntaxError;
@@ -24,6 +25,8 @@ pub enum Parser {
     ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
     /// XREADGROUP: a command that may block.
     ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),
+    /// A step through selected jobs, which takes several requests.
+    Select(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
     /// The command has only subcommands. `help` has the lines of its HELP reply.
     Container {
         subcommands: &'static [Row],

@@ -1,11 +1,11 @@
 //! The rows of the commands on streams.
 
-use super::row::Parser::{Container, Read, ReadGroup, ReadStreams, Write};
+use super::row::Parser::{Container, Read, ReadGroup, ReadStreams, Select, Write};
 use super::row::{Row, row};
 use crate::commands::{
     xack, xadd, xaddall, xautoclaim, xcfgset, xclaim, xdel, xdelex, xextend, xgroup, xgroup_jobs,
-    xgroup_pause, xgroup_policy, xinfo, xlen, xnack, xpending, xrange, xread, xschedule, xsetid,
-    xtrim,
+    xgroup_pause, xgroup_policy, xgroup_selections, xinfo, xlen, xnack, xpending, xrange, xread,
+    xschedule, xsetid, xtrim,
 };
 use crate::spec::Keys::{At, None as NoKeys, Streams};
 use crate::spec::flags::{BLOCKING, FAST, FAST_OOM, NONE, OOM};
@@ -94,8 +94,8 @@ pub(super) static ROWS: &[Row] = &[
             .with_differences("a range above 64 MiB is [sent as it is read](guarantees.md#whole-or-not-at-all), and refused in a transaction or script.")),
     row("XSCHEDULE", -6, At(1), FAST_OOM, Write(xschedule::schedule),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of scheduled entries",
-            "Appends an entry when it is due, and returns the name under which it waits. An entry that waits under this name already stays, unless REPLACE is given. After IN or AT in capitals, `name` and `replace` in lower case are fields. It has no option of XADD. With EVERY or CRON, which need NAME, it is appended again and again. NOOVERLAP skips its times while a group has yet to finish the last entry.")
-            .with_syntax("<key> IN <ms>|AT <unix-ms>|EVERY <ms>|CRON <expression> [TZ <zone>] [NAME <name> [REPLACE] [NOOVERLAP]] <field> <value> [<field> <value> ...]")),
+            "Appends an entry when it is due, and returns the name under which it waits. An entry that waits under this name already stays, unless REPLACE is given. After IN or AT in capitals, `name` and `replace` in lower case are fields. MAXWAIT limits how long replacements put the entry off. IDMP makes the command safe to repeat, and names the job. It has no other option of XADD. With EVERY or CRON, which need NAME, it is appended again and again. NOOVERLAP skips its times while a group has yet to finish the last entry.")
+            .with_syntax("<key> IN <ms>|AT <unix-ms>|EVERY <ms>|CRON <expression> [TZ <zone>] [NAME <name> [REPLACE [MAXWAIT <ms>]] [NOOVERLAP]|IDMP <producer> <request-id>] <field> <value> [<field> <value> ...]")),
     row("XSCHEDULED", -2, At(1), NONE, Read(xschedule::list),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of returned entries",
             "Returns a cursor for the next call or nil, and scheduled entries in the order in which they are due: each with its name, its due time in Unix milliseconds and its fields.")
@@ -119,7 +119,11 @@ static XGROUP: &[Row] = &[
     row("CANCEL", -5, At(2), NONE, Write(xgroup_jobs::cancel),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's jobs",
             "Ends a job of one group, unless it has ended. Returns the state in which it was, as XGROUP STATE does. If that is `running`, the work may still happen.")
-            .with_syntax("<key> <group> <id> [REASON <text>]")),
+            .with_syntax("<key> <group> <id>|IDMP <producer> <request-id> [REASON <text>]")),
+    row("CANCELJOBS", -6, At(2), NONE, Select(xgroup_selections::cancel),
+        &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of examined entries, up to 20,000",
+            "Cancels the next jobs that a selection matches. Returns a cursor for the next call or nil, and how many it has cancelled. With DRYRUN it only counts.")
+            .with_syntax("<key> <group> [STATE <state>] [HAVING <field>[=<value>]] [CONTAINING <text>] [RANGE <start> <end>] [AFTER <cursor>] [REASON <text>] [DRYRUN]")),
     row("COMPLETE", 6, At(2), NONE, Write(xgroup_jobs::complete),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's outcomes",
             "Acknowledges one entry, as XACK does. A group with KEEPOUTCOMES keeps the result.")
@@ -145,6 +149,10 @@ static XGROUP: &[Row] = &[
         &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of keys that block entries",
             "Returns what holds a group back: its pause, the number of entries that are blocked by ORDERBY, and the keys that block most, each with its pending entry and its count. LARGEST adds the keys of FAIRBY with the most blocked entries.")
             .with_syntax("<key> <group> [COUNT <count>] [LARGEST]")),
+    row("JOBS", -4, At(2), NONE, Select(xgroup_selections::jobs),
+        &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of examined entries, up to 20,000",
+            "Returns a cursor for the next call or nil, and the next jobs that a selection matches: each with its id, its state and its fields.")
+            .with_syntax("<key> <group> [STATE <state>] [HAVING <field>[=<value>]] [CONTAINING <text>] [RANGE <start> <end>] [AFTER <cursor>] [COUNT <count>]")),
     row("PAUSE", -4, At(2), NONE, Write(xgroup_pause::pause),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1)",
             "Stops the deliveries of a group, for a time or until XGROUP RESUME. Its readers find nothing.")
@@ -155,22 +163,30 @@ static XGROUP: &[Row] = &[
             .with_syntax("<key> <group> [<start> <end>]")),
     row("REDRIVE", -6, At(2), OOM, Write(xgroup_policy::redrive),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1) for each id",
-            "Makes entries of a dead-letter stream pending again, for the groups that gave them up. ADDMISSING adds those anew that no longer exist; the stream's other groups skip them.")
-            .with_syntax("<dead-letter-key> [ADDMISSING] IDS <numids> <id> [<id> ...] | RANGE <start> <end>")),
+            "Makes entries of a dead-letter stream pending again, for the groups that gave them up. ADDMISSING adds those anew that no longer exist; the stream's other groups skip them. With AFRESH, the jobs don't get their saved values back.")
+            .with_syntax("<dead-letter-key> [ADDMISSING] [AFRESH] IDS <numids> <id> [<id> ...] | RANGE <start> <end>")),
+    row("REDRIVEJOBS", -4, At(2), OOM, Select(xgroup_selections::redrive),
+        &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of examined dead letters, up to 20,000",
+            "Redrives the next dead letters of a group that a selection matches. Returns a cursor for the next call or nil, how many it has redriven, and how many stay.")
+            .with_syntax("<key> <group> [HAVING <field>[=<value>]] [CONTAINING <text>] [RANGE <start> <end>] [AFTER <cursor>] [ADDMISSING] [AFRESH]")),
     row("RESUME", 4, At(2), NONE, Write(xgroup_pause::resume),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1)", "Ends the pause of a group.")
             .with_syntax("<key> <group>")),
+    row("SAVE", 7, At(2), NONE, Write(xgroup_jobs::save),
+        &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's saved values",
+            "Saves a value of up to 8 KiB for a job that the consumer owns, and extends its time as XEXTEND does. Returns 1, or 0 if the consumer has lost the job, or 2 if a full node has only extended it.")
+            .with_syntax("<key> <group> <consumer> <id> <value>")),
     row("SETID", -5, At(2), NONE, Write(xgroup::set_id),
         &doc(DocGroup::Stream, "5.0.0", "O(1)", "Sets the last delivered id of a group.")
             .with_syntax("<key> <group> <id|$> [ENTRIESREAD <count>]")),
     row("SETPOLICY", -4, At(2), OOM, Write(xgroup_policy::set),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1)",
             "Sets when a group delivers pending entries again, when it gives them up, and what holds deliveries back. Without options the group has no policy, as in Redis.")
-            .with_syntax("<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [[MAXDELIVER <n>] DEADLETTER <key>] [PROTECT|NOPROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>] [PRIORITYBY <field>] [KEEPOUTCOMES <ms>]")),
+            .with_syntax("<key> <group> [ACKWAIT <ms>] [BACKOFF <ms>[,<ms>...]] [[MAXDELIVER <n>] DEADLETTER <key>] [PROTECT|NOPROTECT] [ORDERBY <field>] [MAXPENDING <n>] [JITTER <percent>] [FAIRBY <field> [PERKEY <n>]] [RATE <n> <ms>] [MAXBACKLOG <n>] [PRIORITYBY <field>] [KEEPOUTCOMES <ms>] [STARTWITHIN <ms>|NEWESTWINS]")),
     row("STATE", -5, At(2), BLOCKING, ReadStreams(xgroup_jobs::state),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's jobs",
-            "Returns the state of a job: waiting, running, retrying, parked, done, dead, cancelled or unknown. In a group with KEEPOUTCOMES, it can block until the job has ended.")
-            .with_syntax("<key> <group> <id> [BLOCK <ms>]")),
+            "Returns the state of a job: scheduled, waiting, running, retrying, parked, done, dead, cancelled or unknown, and its saved value. In a group with KEEPOUTCOMES, it can block until the job has ended, or with SEEN until it has another version.")
+            .with_syntax("<key> <group> <id>|IDMP <producer> <request-id> [SEEN <version>] [BLOCK <ms>]")),
 ];
 
 #[rustfmt::skip]

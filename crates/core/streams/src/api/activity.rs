@@ -3,7 +3,7 @@
 
 use std::ops::AddAssign;
 
-/// Counts of the entries that groups have delivered, redelivered, acknowledged and dead-lettered.
+/// Counts of the entries that groups have delivered, redelivered and ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Activity {
     /// All deliveries, redeliveries included.
@@ -11,6 +11,10 @@ pub struct Activity {
     pub redeliveries: u64,
     pub acknowledgements: u64,
     pub dead_letters: u64,
+    /// The jobs that STARTWITHIN has ended.
+    pub expired: u64,
+    /// The jobs that NEWESTWINS has ended.
+    pub replaced: u64,
 }
 
 impl Activity {
@@ -33,5 +37,7 @@ impl AddAssign for Activity {
         self.redeliveries += other.redeliveries;
         self.acknowledgements += other.acknowledgements;
         self.dead_letters += other.dead_letters;
+        self.expired += other.expired;
+        self.replaced += other.replaced;
     }
 }

@@ -84,6 +84,8 @@ pub enum ObstacleKind {
     /// The group has lately removed an outcome early, or has not kept all of one, when this job ended: it had its
     /// maximum, or the leader's restriction allowed no growth.
     OutcomesDropped,
+    /// The leader's restriction has lately kept a value of this job from being saved.
+    ValueNotSaved,
     /// The leader's restriction has lately kept the group from reading the keys from this entry on. The group still
     /// delivers, but later jobs wait whatever their keys and priorities.
     LookAheadStopped,

@@ -5,7 +5,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
-use super::jobs::JobResult;
+use super::jobs::{JobResult, Save};
 use super::limits::REASON_BYTES_MAX;
 use super::read::{ReadFrom, ReadGroup, ReadLimits, Receiver};
 
@@ -45,6 +45,8 @@ pub struct Fetched<E> {
     pub number: u64,
     /// The delivery count, this delivery included.
     pub deliveries: u64,
+    /// The value that an earlier delivery has saved.
+    pub saved: Option<Bytes>,
 }
 
 /// Names one delivery of an entry.
@@ -75,6 +77,8 @@ pub enum Action {
     },
     /// ACKWAIT starts anew. The token stays valid.
     Extend,
+    /// As `Extend`, and the job gets a new saved value.
+    Save(Save),
     /// The entry moves to the dead-letter stream.
     DeadLetter {
         reason: Bytes,
@@ -90,7 +94,7 @@ impl Action {
             Self::Retry { reason, .. }
             | Self::Release { reason, .. }
             | Self::DeadLetter { reason } => Some(reason),
-            Self::Ack | Self::Complete(_) | Self::Extend => None,
+            Self::Ack | Self::Complete(_) | Self::Extend | Self::Save(_) => None,
         }
     }
 
@@ -99,16 +103,24 @@ impl Action {
         match self {
             Self::Ack => Some(JobResult::None),
             Self::Complete(result) => Some(result.clone()),
-            Self::Retry { .. } | Self::Release { .. } | Self::Extend | Self::DeadLetter { .. } => {
-                None
-            }
+            Self::Retry { .. }
+            | Self::Release { .. }
+            | Self::Extend
+            | Self::Save(_)
+            | Self::DeadLetter { .. } => None,
         }
     }
 
-    /// The size of the action's reason or result.
+    /// Whether the delivery goes on, so that its token stays valid.
+    pub fn keeps_delivery(&self) -> bool {
+        matches!(self, Self::Extend | Self::Save(_))
+    }
+
+    /// The size of the action's reason, result or saved value.
     pub(crate) fn text_bytes(&self) -> usize {
         match self {
             Self::Complete(result) => result.value(),
+            Self::Save(save) => Some(&save.value),
             other => other.reason(),
         }
         .map_or(0, Bytes::len)
@@ -119,7 +131,11 @@ impl Action {
         match self {
             Self::Retry { reason, .. } => !reason.is_empty(),
             Self::Release { .. } => *self != Self::RELEASE,
-            Self::Ack | Self::Complete(_) | Self::Extend | Self::DeadLetter { .. } => false,
+            Self::Ack
+            | Self::Complete(_)
+            | Self::Extend
+            | Self::Save(_)
+            | Self::DeadLetter { .. } => false,
         }
     }
 }
@@ -146,4 +162,6 @@ pub enum Settled {
     /// The entry was given back, but it stays pending and is not delivered again: the group has no
     /// policy, or no dead-letter stream that takes it.
     Parked,
+    /// The delivery was extended, but its value was not saved: a node lacks disk space or memory.
+    NotSaved,
 }

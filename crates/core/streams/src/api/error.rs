@@ -78,6 +78,10 @@ pub enum Refusal {
     PriorityBesideOrder,
     /// A policy has both PROTECT and NOPROTECT.
     ProtectBesideNoProtect,
+    /// A policy has both STARTWITHIN and NEWESTWINS. The only job that is left of a key could then expire.
+    DeadlineBesideNewest,
+    /// The job that is to be cancelled is still scheduled under this name.
+    StillScheduled { name: Bytes },
     /// The stream remembers the request id of an append from a request with other entries. That request has added
     /// `entries_count` entries, from `first_id` on.
     RequestIdReused { first_id: EntryId, entries_count: u64 },
@@ -234,6 +238,8 @@ impl Refusal {
             | Self::FairBesideOrder
             | Self::PriorityBesideOrder
             | Self::ProtectBesideNoProtect
+            | Self::DeadlineBesideNewest
+            | Self::StillScheduled { .. }
             | Self::RequestIdReused { .. }
             | Self::ScheduledDiffers
             | Self::PolicyIncomplete(_)

@@ -56,14 +56,15 @@ pub enum Event {
     ExpirySet { key: Bytes },
     /// The key no longer has an expiry.
     Persisted { key: Bytes },
-    /// Made from [`Applied::ended_jobs`](crate::Applied::ended_jobs). No command records it as an event, since events
-    /// count towards the budget of a log entry, on which the replicas of all versions must agree.
-    JobsEnded(EndedJobs),
+    /// These jobs have probably ended. Only [`Applied::job_events`](crate::Applied::job_events) has this event.
+    JobsEnded(NamedJobs),
+    /// These jobs were delivered or given back, or have new saved values. Only `Applied::job_events` has this event.
+    JobsChanged(NamedJobs),
 }
 
-/// Jobs for which a client may be waiting, and which have probably ended.
+/// Jobs for which a client may be waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EndedJobs {
+pub struct NamedJobs {
     pub key: Bytes,
     /// `None` if their entries were deleted, which concerns every group.
     pub group: Option<Bytes>,
@@ -97,12 +98,13 @@ impl Event {
             | Self::Copied { key }
             | Self::ExpirySet { key }
             | Self::Persisted { key }
-            | Self::JobsEnded(EndedJobs { key, .. }) => key,
+            | Self::JobsEnded(NamedJobs { key, .. })
+            | Self::JobsChanged(NamedJobs { key, .. }) => key,
         }
     }
 
     /// The key whose blocked reads the event may concern.
     pub fn key_for_readers(&self) -> Option<&Bytes> {
-        (!matches!(self, Self::JobsEnded(_))).then(|| self.key())
+        (!matches!(self, Self::JobsEnded(_) | Self::JobsChanged(_))).then(|| self.key())
     }
 }

@@ -14,10 +14,11 @@ pub enum Assumption {
     Defaults(PrefixDefaults),
     /// This prefix has no defaults.
     NoDefaults(Bytes),
-    /// A group's policy has this KEEPOUTCOMES, and keeps its unfinished jobs from retention or not.
+    /// A group's policy has this KEEPOUTCOMES and this STARTWITHIN, and keeps its unfinished jobs from retention or not.
     Policy {
         group: Bytes,
         keep_outcomes_ms: Option<u64>,
+        start_within_ms: Option<u64>,
         protects: bool,
     },
 }
@@ -34,6 +35,8 @@ pub struct Forecast {
     pub has_more_entries: bool,
     /// The outcomes that the group of [`Assumption::Policy`] no longer keeps.
     pub outcomes_count: u64,
+    /// The waiting jobs of that group that are late.
+    pub late_count: u64,
     pub idleness: Idleness,
 }
 

@@ -2,6 +2,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
 use super::limits::{RESULT_BYTES_MAX, WORKER_SILENT_MS_MAX};
 
@@ -93,6 +94,11 @@ pub fn is_worker_gone(idle_ms: u64, has_pending: bool, ack_wait_ms: Option<u64>)
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobState {
+    /// The job's entry is scheduled under `name`, and has no id yet.
+    Scheduled {
+        name: Bytes,
+        due_in_ms: u64,
+    },
     Waiting(WaitsFor),
     /// A worker holds the job. `consumer` is cut as a reason is.
     Running {
@@ -125,9 +131,14 @@ pub enum JobState {
 }
 
 impl JobState {
+    /// The names of the states that a job with an entry can have.
+    pub const NAMES: [&str; 8] =
+        ["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"];
+
     /// The word in replies.
     pub fn name(&self) -> &'static str {
         match self {
+            Self::Scheduled { .. } => "scheduled",
             Self::Waiting(_) => "waiting",
             Self::Running { .. } => "running",
             Self::Retrying { .. } | Self::Snoozed { .. } => "retrying",
@@ -152,7 +163,8 @@ impl JobState {
     pub(crate) fn text_bytes(&self) -> usize {
         match self {
             Self::Waiting(_) | Self::Unknown => 0,
-            Self::Running { consumer: text, .. }
+            Self::Scheduled { name: text, .. }
+            | Self::Running { consumer: text, .. }
             | Self::Retrying { reason: text, .. }
             | Self::Snoozed { reason: text, .. }
             | Self::Parked { reason: text } => text.len(),
@@ -168,11 +180,116 @@ pub struct JobStates {
     pub states: Vec<JobState>,
     /// Whether the group has KEEPOUTCOMES. Without that, a job that ends becomes unknown.
     pub keeps_outcomes: bool,
+    /// One for each state. There are none before format 18, and none in the reply to a cancellation.
+    pub progress: Vec<Progress>,
 }
 
 impl JobStates {
-    /// Whether each job has yet to end, and will then have an outcome.
-    pub fn are_worth_waiting(&self) -> bool {
-        self.keeps_outcomes && self.states.iter().all(JobState::is_open)
+    /// The jobs with these ids, for which the states were requested.
+    pub fn into_jobs(self, ids: impl IntoIterator<Item = EntryId>) -> impl Iterator<Item = Job> {
+        let Self { states, keeps_outcomes, progress } = self;
+        let progress = progress.into_iter().chain(std::iter::repeat(Progress::default()));
+        let job =
+            move |((state, id), progress)| Job { id: Some(id), state, keeps_outcomes, progress };
+        states.into_iter().zip(ids).zip(progress).map(job)
     }
+
+    /// The size of all results, reasons, names and saved values.
+    pub(crate) fn text_bytes(&self) -> usize {
+        let saved = self.progress.iter().map(Progress::saved_bytes);
+        self.states.iter().map(JobState::text_bytes).chain(saved).sum()
+    }
+}
+
+/// How far a job has come within its state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Differs after each delivery, retry and save. Versions have no order. Only an open job has one.
+    pub version: Option<u64>,
+    /// The value that a worker has last saved.
+    pub saved: Option<Bytes>,
+}
+
+impl Progress {
+    pub(crate) fn saved_bytes(&self) -> usize {
+        self.saved.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+/// All that a group knows of one job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// `None` while the job is scheduled, and for a request id that the stream doesn't remember.
+    pub id: Option<EntryId>,
+    pub state: JobState,
+    /// As [`JobStates::keeps_outcomes`].
+    pub keeps_outcomes: bool,
+    pub progress: Progress,
+}
+
+impl Job {
+    /// The size of the job's result, reason, name and saved value.
+    pub fn text_bytes(&self) -> usize {
+        self.state.text_bytes() + self.progress.saved_bytes()
+    }
+
+    /// Whether a wait goes on: the job has yet to end, and will then have an outcome. A watch, which has `seen` a
+    /// version, also stops at any other version.
+    pub fn is_worth_waiting(&self, seen: Option<u64>) -> bool {
+        self.keeps_outcomes
+            && self.state.is_open()
+            && seen.is_none_or(|seen| self.progress.version == Some(seen))
+    }
+}
+
+/// How a client names a job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobName {
+    Id(EntryId),
+    Request(Box<JobRequest>),
+}
+
+impl JobName {
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Id(_) => 0,
+            Self::Request(it) => it.producer.len() + it.id.len() + it.scheduled_name.len(),
+        }
+    }
+}
+
+/// The request that has appended a job's entry, or has scheduled it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobRequest {
+    pub producer: Bytes,
+    pub id: Bytes,
+    /// The name under which the request schedules an entry.
+    pub scheduled_name: Bytes,
+}
+
+impl JobRequest {
+    /// The scheduled name is a hash, since a producer and an id may be longer than any name.
+    pub fn new(producer: Bytes, id: Bytes) -> Self {
+        let hash = xxh3_128_with_seed(&id, xxh3_64(&producer));
+        Self { producer, id, scheduled_name: format!("request-{hash:032x}").into() }
+    }
+}
+
+/// A value that a worker saves for its job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Save {
+    /// At most [`SAVED_BYTES_MAX`](super::limits::SAVED_BYTES_MAX).
+    pub value: Bytes,
+    /// Counts the saves of one delivery. A save that arrives after one with a higher number stores nothing, so an
+    /// attempt that its worker has given up can't undo a later save.
+    pub number: Option<u64>,
+}
+
+/// A group has got a new STARTWITHIN.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewDeadline {
+    pub key: Bytes,
+    pub group: Bytes,
+    /// How many of its waiting jobs are late by it.
+    pub late_count: u64,
 }

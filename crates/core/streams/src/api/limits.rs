@@ -272,6 +272,12 @@ pub const OUTCOMES_MAX: u64 = 1_000_000;
 /// The longest result of a job. A reply with one result needs no reservation of memory.
 pub const RESULT_BYTES_MAX: usize = 8 << 10;
 
+/// The longest saved value of a job. A job has either such a value or a result, so the same replies have room for it.
+pub const SAVED_BYTES_MAX: usize = RESULT_BYTES_MAX;
+
+/// The most late jobs that one command of the leader's upkeep ends: a few milliseconds of work.
+pub const LATE_JOBS_MAX: usize = 2000;
+
 /// The longest result or reason that an outcome stores in its page. A longer one is stored as a separate part,
 /// which takes no memory.
 pub const OUTCOME_INLINE_BYTES_MAX: usize = 100;

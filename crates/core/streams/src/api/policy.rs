@@ -148,7 +148,22 @@ pub struct RedriveRange {
     pub end: EntryId,
     /// The stream and the group whose dead letters to redrive; `None` is all.
     pub origin: Option<(Bytes, Bytes)>,
+    pub options: RedriveOptions,
+}
+
+/// How a redrive treats its dead letters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RedriveOptions {
+    /// ADDMISSING: an entry that its stream no longer has is appended anew.
     pub add_missing: bool,
+    /// AFRESH: the jobs don't get their saved values back.
+    pub afresh: bool,
+}
+
+impl RedriveOptions {
+    pub(crate) fn feature(self) -> Feature {
+        if self.afresh { Feature::SavedValues } else { Feature::Released }
+    }
 }
 
 /// The result of a [`RedriveRange`].

@@ -7,6 +7,7 @@ use super::collection::{CollectionType, Reading, SetOperation};
 use super::delivery::Token;
 use super::erasure::{Erasure, ResultsPosition};
 use super::forecast::Assumption;
+use super::jobs::JobName;
 use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::read::{ReadGroup, ReadLimits};
@@ -74,6 +75,9 @@ pub enum Query {
     Reasons { key: Bytes, group: Bytes, start: EntryId, end: EntryId },
     /// XGROUP STATE: the states of jobs of a group.
     Jobs { key: Bytes, group: Bytes, ids: Vec<EntryId> },
+    /// One job with its id and its version. As a wait, the query is ready once the job has ended or has another version
+    /// than `seen`.
+    Job { key: Bytes, group: Bytes, job: JobName, seen: Option<u64> },
     /// Whether these tokens are still valid. The reply says what their extensions would get.
     Tokens { key: Bytes, group: Bytes, tokens: Vec<Token> },
     /// What a step of an erasure would remove.
@@ -146,4 +150,25 @@ pub enum After {
     Last,
     /// `+`: the last entry that exists.
     Newest,
+}
+
+impl Query {
+    /// The query for one job. Only a request id or a `seen` version needs format 18.
+    pub fn for_job(key: Bytes, group: Bytes, job: JobName, seen: Option<u64>) -> Self {
+        match (job, seen) {
+            (JobName::Id(id), None) => Self::Jobs { key, group, ids: vec![id] },
+            (job, seen) => Self::Job { key, group, job, seen },
+        }
+    }
+
+    /// The stream, the group and the ids of the jobs that the query names by id.
+    pub fn named_jobs(&self) -> Option<(&Bytes, &Bytes, &[EntryId])> {
+        match self {
+            Self::Jobs { key, group, ids } => Some((key, group, ids)),
+            Self::Job { key, group, job: JobName::Id(id), .. } => {
+                Some((key, group, std::slice::from_ref(id)))
+            }
+            _ => None,
+        }
+    }
 }

@@ -15,7 +15,7 @@ use super::erasure::Erased;
 use super::error::Refusal;
 use super::forecast::Forecast;
 use super::id::StreamNumber;
-use super::jobs::JobStates;
+use super::jobs::{Job, JobStates};
 use super::key::KeyType;
 use super::long_range::RangeRest;
 use super::policy::{Due, Policy, Redriven, Retention};
@@ -107,6 +107,8 @@ pub enum Reply<E> {
     Reasons(Vec<(EntryId, Bytes)>),
     /// XGROUP STATE and XGROUP CANCEL.
     Jobs(JobStates),
+    /// One job that was named by its request id, or is watched.
+    Job(Box<Job>),
     /// The result of a step of an erasure, or of a query for one.
     Erased(Box<Erased>),
     /// What a change of limits would remove.

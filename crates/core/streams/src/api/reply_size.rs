@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::collection::Value;
 use super::controls::Holds;
+use super::delivery::Fetched;
 use super::erasure::Erased;
 use super::error::Refusal;
 use super::reply::{Claimed, Entry, EntryRef, GroupFullInfo, Reply};
@@ -65,6 +66,7 @@ impl<E> Reply<E> {
             | Self::Crons(_)
             | Self::Reasons(_)
             | Self::Jobs(_)
+            | Self::Job(_)
             | Self::Erased(_)
             | Self::Forecast(_)
             | Self::KeysAhead(_)
@@ -104,7 +106,7 @@ impl<E> Reply<E> {
             Self::Watched(numbers) => numbers.len() * ITEM_BYTES,
             Self::Deleted(done) => done.len(),
             Self::Settled(results) => results.len(),
-            Self::Fetched { entries, .. } => entries.len() * ITEM_BYTES,
+            Self::Fetched { entries, .. } => entries.iter().map(fetched_bytes).sum(),
             Self::StreamPage(page) => named_items(page.items.iter().map(|it| &it.key)),
             Self::GroupPage(page) => named_items(page.items.iter().map(|it| &it.info.name)),
             Self::PendingPage(list) => named_items(list.iter().map(|it| &it.consumer)),
@@ -113,7 +115,8 @@ impl<E> Reply<E> {
             Self::Reasons(list) => named_items(list.iter().map(|(_, reason)| reason)),
             Self::Erased(erased) => erased_bytes(erased),
             Self::Forecast(forecast) => forecast.defaults.as_ref().map_or(0, |it| it.prefix.len()),
-            Self::Jobs(jobs) => jobs.states.iter().map(|it| ITEM_BYTES + it.text_bytes()).sum(),
+            Self::Jobs(jobs) => jobs.states.len() * ITEM_BYTES + jobs.text_bytes(),
+            Self::Job(job) => ITEM_BYTES + job.text_bytes(),
             Self::Holds(holds) => holds_bytes(holds),
             Self::Scheduled(page) => page.entries.len() * ITEM_BYTES + page.text_bytes(),
             Self::AutoClaimed { claimed, deleted, .. } => {
@@ -170,6 +173,7 @@ impl<E> Reply<E> {
             Self::Erased(erased) => erased.ids.len() * ITEM_BYTES,
             Self::Forecast(_) => LARGE_RECORD_BYTES,
             Self::Jobs(jobs) => jobs.states.len() * RECORD_BYTES,
+            Self::Job(_) => RECORD_BYTES,
             Self::Groups(groups) => groups.len() * LARGE_RECORD_BYTES,
             Self::StreamPage(page) => page.items.len() * LARGE_RECORD_BYTES,
             // Each also has a policy and counters.
@@ -283,6 +287,10 @@ fn erased_bytes(erased: &Erased) -> usize {
     erased.ids.len() * ITEM_BYTES + erased.next.as_ref().map_or(0, |it| it.group.len())
 }
 
+fn fetched_bytes<E>(fetched: &Fetched<E>) -> usize {
+    ITEM_BYTES + fetched.saved.as_ref().map_or(0, |it| it.len())
+}
+
 fn holds_bytes(holds: &Holds) -> usize {
     let largest = holds.largest.iter().flatten().map(|it| &it.value);
     named_items(holds.blocking.iter().map(|it| &it.value).chain(largest))
@@ -302,6 +310,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::BacklogFull { key, group }
         | Refusal::NoGroupForKey { key, group } => key.len() + group.len(),
         Refusal::LastIdDiffersIn { key, .. } => key.len(),
+        Refusal::StillScheduled { name } => name.len(),
         Refusal::Script(ScriptRefusal::UndeclaredKey(key) | ScriptRefusal::CommandDenied(key)) => {
             key.len()
         }
@@ -311,6 +320,7 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         Refusal::RedriveNeedsPolicy { .. } => 0,
         Refusal::IdNotAbove
         | Refusal::ProtectBesideNoProtect
+        | Refusal::DeadlineBesideNewest
         | Refusal::RequestIdReused { .. }
         | Refusal::ScheduledDiffers
         | Refusal::IdsExhausted

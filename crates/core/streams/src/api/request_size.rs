@@ -8,6 +8,7 @@ use super::collection::{Change, MemberRange, Reading};
 use super::command::{AddAll, AddMulti, Producer, Step};
 use super::defaults::Defaults;
 use super::delivery::{Action, Token};
+use super::jobs::JobName;
 use super::named_keys::Keys;
 use super::policy::Policy;
 use super::query::Query;
@@ -82,6 +83,12 @@ impl List for Change {
 impl List for Reading {
     fn list_bytes(&self) -> usize {
         slices_bytes(self.texts())
+    }
+}
+
+impl List for JobName {
+    fn list_bytes(&self) -> usize {
+        self.bytes()
     }
 }
 

@@ -17,7 +17,7 @@ pub struct Restriction {
     pub admits_consumers: bool,
     /// Whether the command may add request ids to streams that remember more ids than they guarantee.
     pub admits_surplus_ids: bool,
-    /// Whether the outcomes of jobs may grow. If not, each new one replaces the oldest of its group.
+    /// Whether the outcomes of jobs may grow. If not, each new one replaces the oldest of its group, and no value is saved.
     pub admits_outcomes: bool,
     /// Whether groups may read the keys of all their unfinished jobs. If not, they read only those that they need for their
     /// next deliveries.

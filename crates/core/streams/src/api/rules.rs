@@ -183,6 +183,9 @@ pub enum Behaviour {
     ArchivedTexts,
     /// In a group without BACKOFF, a `RETRY` settlement without a delay gets a default one.
     DefaultBackoff,
+    /// Groups mark the jobs that have begun before or have saved values. A dead letter carries such a value, and the
+    /// state of a job has a version.
+    MarkedJobs,
 }
 
 impl Behaviour {
@@ -256,7 +259,8 @@ impl Behaviour {
             | Self::LookAheadRestrictions
             | Self::ArchivedTexts
             | Self::BlankCopies
-            | Self::DefaultBackoff => Rules::V18,
+            | Self::DefaultBackoff
+            | Self::MarkedJobs => Rules::V18,
         }
     }
 }

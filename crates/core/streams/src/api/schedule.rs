@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -129,6 +129,9 @@ pub enum Naming {
     Given(Bytes),
     /// NAME with REPLACE: the new entry takes the place of one with this name.
     Replacing(Bytes),
+    /// MAXWAIT: as [`Naming::Replacing`], but the entry is due at most `wait_ms_max` after the first of the entries that
+    /// have replaced each other in this way was scheduled.
+    Debouncing { name: Bytes, wait_ms_max: u64 },
     /// As [`Naming::Given`], and the name is a request id: the stream remembers the name once the entry
     /// is appended, and drops new entries with this name for as long as it remembers the name.
     Request(Bytes),
@@ -168,8 +171,15 @@ impl Naming {
     pub fn name(&self) -> Option<&Bytes> {
         match self {
             Self::Made => None,
-            Self::Given(name) | Self::Replacing(name) | Self::Request(name) => Some(name),
+            Self::Given(name)
+            | Self::Replacing(name)
+            | Self::Debouncing { name, .. }
+            | Self::Request(name) => Some(name),
         }
+    }
+
+    pub(crate) fn feature(&self) -> Feature {
+        if let Self::Debouncing { .. } = self { Feature::LongestWaits } else { Feature::Released }
     }
 }
 

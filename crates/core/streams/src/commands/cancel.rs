@@ -5,10 +5,11 @@ use base::EntryId;
 use bytes::Bytes;
 
 use super::context::{ApplyContext, Outcome};
+use super::job_names::Named;
 use super::letter_metadata::DeadLetterMetadata;
 use crate::api::delivery::cut_reason;
 use crate::api::error::{Refusal, Stop};
-use crate::api::jobs::{End, JobState, JobStates};
+use crate::api::jobs::{End, Job, JobName, JobState, JobStates, Progress};
 use crate::api::limits::{CANCEL_LETTERS_BYTES_MAX, CANCEL_LETTERS_MAX};
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
@@ -20,20 +21,51 @@ use crate::data::reading::range::RangeRead;
 use crate::shard::dirty;
 
 impl ApplyContext<'_> {
-    pub(super) fn cancel(
+    pub(super) fn cancel_named(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        job: &JobName,
+        reason: &Bytes,
+    ) -> Outcome {
+        let no_group = || Refusal::no_group(key, name);
+        let stream = self.state.stream(key)?.ok_or_else(no_group)?;
+        let keeps_outcomes = stream.groups.get(name).ok_or_else(no_group)?.meta.outcomes.is_some();
+        let (id, state) = match self.state.at(self.now_ms).find_named(self.blocks, stream, job)? {
+            Named::Entry(id) => (Some(id), self.cancel(key, name, id, reason)?),
+            Named::Scheduled(record) => {
+                // A copy: the reply may be kept for long, and the name is a slice of a page.
+                return Err(Refusal::StillScheduled {
+                    name: Bytes::copy_from_slice(&record.name()),
+                }
+                .into());
+            }
+            Named::Nothing => (None, JobState::Unknown),
+        };
+        Ok(match job {
+            JobName::Id(_) => {
+                Reply::Jobs(JobStates { states: vec![state], keeps_outcomes, progress: Vec::new() })
+            }
+            JobName::Request(_) => {
+                Reply::Job(Job { id, state, keeps_outcomes, progress: Progress::default() }.into())
+            }
+        })
+    }
+
+    /// Returns the state in which the job was.
+    fn cancel(
         &mut self,
         key: &Bytes,
         name: &Bytes,
         id: EntryId,
         reason: &Bytes,
-    ) -> Outcome {
+    ) -> Result<JobState, Stop> {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
         let no_group = || Refusal::no_group(key, name);
         let stream = self.state.stream(key)?.ok_or_else(no_group)?;
         let group = stream.groups.get(name).ok_or_else(no_group)?;
         let mut found = stream.job_state(blocks, group, rules, now_ms, id)?;
-        let keeps_outcomes = group.meta.outcomes.is_some();
         let ends_dead_jobs = rules.has(Behaviour::CancelledMeansEnded);
         let search = LetterSearch::of(group, id, &found, now_ms).filter(|_| ends_dead_jobs);
         let mut remembered = None;
@@ -59,7 +91,7 @@ impl ApplyContext<'_> {
             self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES);
             self.state.update_upkeep(key);
         }
-        Ok(Reply::Jobs(JobStates { states: vec![found], keeps_outcomes }))
+        Ok(found)
     }
 
     /// Frees the keys of cancelled jobs whose workers have been silent for `min_idle_ms`.

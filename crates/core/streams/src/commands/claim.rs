@@ -37,6 +37,7 @@ impl ApplyContext<'_> {
         let taken = self.with_group(&claim.key, &claim.group, &claim.consumer, |claimer| {
             claimer.claim(claim, budget)
         })?;
+        self.note_changed(&claim.key, &claim.group, taken.iter().copied());
         if claim.force {
             self.remove_outcomes(&claim.key, &claim.group, &taken)?;
         }
@@ -76,6 +77,7 @@ impl ApplyContext<'_> {
         let found = self.with_group(&claim.key, &claim.group, &claim.consumer, |claimer| {
             claimer.auto_claim(claim)
         })?;
+        self.note_changed(&claim.key, &claim.group, found.claimed.iter().copied());
         self.give_up(&claim.key, &claim.group, &found.exhausted)?;
         let Some(stream) = self.state.stream(&claim.key)? else { return Ok(Reply::Nil) };
         let claimed = if claim.just_id {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::command::Stamp;
 use crate::api::error::Stop;
-use crate::api::event::{EndedJobs, Event};
+use crate::api::event::{Event, NamedJobs};
 use crate::api::reply::{EntryRef, Reply};
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::losses::Losses;
@@ -53,8 +53,26 @@ impl ApplyContext<'_> {
         self.events.push(Event::Deleted { key: key.clone() });
         // Only a group with a policy can keep outcomes, and so have waits.
         if self.losses(key) != Losses::Ignored {
-            let ended = EndedJobs { key: key.clone(), group: None, ids: ids.to_vec() };
-            self.state.running.ended_jobs.push(ended);
+            let ended = NamedJobs { key: key.clone(), group: None, ids: ids.to_vec() };
+            self.state.running.job_events.push(Event::JobsEnded(ended));
+        }
+    }
+
+    /// Notes that jobs of a group were delivered or given back, or have new saved values.
+    pub(super) fn note_changed(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        ids: impl IntoIterator<Item = EntryId>,
+    ) {
+        let mut ids = ids.into_iter().peekable();
+        // Only a group that keeps outcomes has watches.
+        if ids.peek().is_some()
+            && self.find_group(key, name).is_some_and(|it| it.meta.outcomes.is_some())
+        {
+            let changed =
+                NamedJobs { key: key.clone(), group: Some(name.clone()), ids: ids.collect() };
+            self.state.running.job_events.push(Event::JobsChanged(changed));
         }
     }
 

@@ -1,5 +1,5 @@
 //! COPY: a stream with its groups and pending entries, under another key, but without policies,
-//! retention and scheduled entries: a copy is often meant to stay as it is. All its blocks are in
+//! retention, saved values and scheduled entries: a copy is often meant to stay as it is. All its blocks are in
 //! memory at once, so a stream that is too large for that is refused, and so are further copies in a
 //! transaction once they are too large together.
 
@@ -124,6 +124,8 @@ impl Stream {
             let Some(group) = self.group_mut(&name) else { continue };
             group.set_policy(None);
             group.meta.change().last_dead_letter = None;
+            group.meta.change().saved_values = None;
+            group.marks = None;
             self.follow_keep_outcomes(&name);
         }
     }
@@ -144,6 +146,9 @@ impl Stream {
             }
             if let Some(cancelled) = &mut group.cancelled {
                 **cancelled = cancelled.copy();
+            }
+            if let Some(marks) = &mut group.marks {
+                marks.by_job = marks.by_job.copy();
             }
             group.meta.mark_changed();
             group.listed = true;

@@ -96,6 +96,7 @@ impl ApplyContext<'_> {
             }
             let Some(own) = stream.fields(self.blocks, entry.id)? else { continue };
             let reason = Bytes::from(entry.explanation(group));
+            let saved = stream.saved_value(self.blocks, group, entry.id)?;
             let metadata = NewMetadata {
                 stream: key,
                 id: entry.id,
@@ -103,6 +104,7 @@ impl ApplyContext<'_> {
                 consumer: &group.last_consumer_name(pending),
                 deliveries: entry.deliveries,
                 reason: &reason,
+                saved: saved.as_deref(),
             };
             let fields = metadata.behind(&own, self.state.rules);
             let add = Add { key: dead.clone(), fields, ..Add::default() };

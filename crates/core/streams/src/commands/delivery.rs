@@ -9,7 +9,8 @@ use bytes::Bytes;
 use crate::api::activity::Activity;
 use crate::api::delivery::{Action, Fetch, Fetched, Settled, Token, cut_reason};
 use crate::api::error::{Refusal, Stop};
-use crate::api::limits::DELIVERIES_MAX;
+use crate::api::jobs::Save;
+use crate::api::limits::{DELIVERIES_MAX, SAVED_BYTES_MAX};
 use crate::api::read::{CallId, ReadFrom, Receiver};
 use crate::api::reply::{EntryRef, Reply};
 use crate::api::rules::{Behaviour, Rules};
@@ -27,7 +28,8 @@ impl ApplyContext<'_> {
     pub(super) fn fetch(&mut self, fetch: &Fetch) -> Outcome {
         let Fetch { key, group: name, .. } = fetch;
         let stream = self.state.stream(key)?.ok_or(Refusal::GroupNeedsKey)?.number;
-        let read = fetch.as_read();
+        let read =
+            leaving_room(fetch, self.find_group(key, name).map_or(0, Group::saved_count)).as_read();
         let Portion { entries: delivered, is_last } =
             self.read_one(&read, key, ReadFrom::New, &mut ReadBudget::new(read.limits))?;
         let first_number = self.state.stream_next;
@@ -45,11 +47,19 @@ impl ApplyContext<'_> {
         let with_token = |((id, _), number)| {
             // Never 0: the stream took an earlier number from the same counter.
             let deliveries = group.issue_token(id, NonZeroU64::new(number), call)?;
-            Some(Fetched { entry: EntryRef { stream, id }, number, deliveries })
+            Some(Fetched { entry: EntryRef { stream, id }, number, deliveries, saved: None })
         };
-        let entries: Vec<_> =
+        let mut entries: Vec<_> =
             delivered.into_iter().zip(first_number..).filter_map(with_token).collect();
         let ack_wait_ms = group.ack_wait_ms();
+        if group.saved_count() > 0
+            && let Some((stream, group)) =
+                self.state.find_stream(key).zip(self.find_group(key, name))
+        {
+            for fetched in &mut entries {
+                fetched.saved = stream.saved_value(self.blocks, group, fetched.entry.id)?;
+            }
+        }
         Ok(if entries.is_empty() {
             Reply::Nil
         } else {
@@ -65,6 +75,7 @@ impl ApplyContext<'_> {
     ) -> Outcome {
         let now_ms = self.now_ms;
         let rules = self.state.rules;
+        let mut saves = self.begin_saves();
         let mut group = self.group_of_key(key, name)?;
         let mut results = Vec::with_capacity(settlements.len());
         let mut effects = Effects::default();
@@ -72,10 +83,19 @@ impl ApplyContext<'_> {
         for (token, action) in settlements {
             let Some(pending) = group.delivery(*token) else {
                 effects.wakes_readers |= group.settle_cancelled(*token, action, now_ms);
+                if let Action::Save(save) = action
+                    && is_planted(Bug::StaleValueSaved)
+                    && group.pending.get(&token.id).is_some()
+                {
+                    saves.add(group, token.id, &save.value, None);
+                }
                 results.push(Settled::NotYours);
                 continue;
             };
             let mut result = group.settle(rules, now_ms, token.id, pending, action, &mut effects);
+            if let Action::Save(Save { value, number }) = action {
+                result = saves.add(group, token.id, value, number.map(|it| (token.number, it)));
+            }
             let deliveries = pending.deliveries();
             let reason = action.reason().cloned().unwrap_or_default();
             // Before rules V13, the reason of a rejection was only for its dead letter.
@@ -88,15 +108,24 @@ impl ApplyContext<'_> {
                 Action::Retry { .. } => {
                     group.is_exhausted(rules, deliveries).then_some(Cause::Deliveries)
                 }
-                Action::Ack | Action::Complete(_) | Action::Release { .. } | Action::Extend => None,
+                Action::Ack
+                | Action::Complete(_)
+                | Action::Release { .. }
+                | Action::Extend
+                | Action::Save(_) => None,
             };
             if let Some(cause) = cause {
+                // The dead letter takes the job's value from the list.
+                self.store_saves(key, name, &mut saves)?;
                 result =
                     self.reject(key, name, GivenUp { id: token.id, deliveries, cause, reason })?;
                 group = self.group_of_key(key, name)?;
             }
             results.push(result);
         }
+        self.store_saves(key, name, &mut saves)?;
+        let given_back = settlements.iter().filter(|(_, action)| action.reason().is_some());
+        self.note_changed(key, name, given_back.map(|(token, _)| token.id));
         let acked = effects.ended_count;
         self.carry_out(key, name, effects)?;
         self.count(key, name, Activity::of_acknowledgements(acked));
@@ -112,6 +141,22 @@ impl ApplyContext<'_> {
         } else {
             Settled::Parked
         })
+    }
+}
+
+/// A fetch with lower limits, whose entries leave room in the reply for the longest saved values. Those get up to half of it.
+fn leaving_room(fetch: &Fetch, saved_count: u64) -> Fetch {
+    let values_max = (fetch.bytes_max / 2 / SAVED_BYTES_MAX as u64).max(1);
+    let entries_max = if saved_count > values_max {
+        fetch.entries_max.min(values_max)
+    } else {
+        fetch.entries_max
+    };
+    let values_bytes = saved_count.min(entries_max) * SAVED_BYTES_MAX as u64;
+    Fetch {
+        entries_max,
+        bytes_max: fetch.bytes_max - values_bytes.min(fetch.bytes_max / 2),
+        ..fetch.clone()
     }
 }
 
@@ -132,7 +177,7 @@ impl Group {
         {
             return false;
         }
-        if *action == Action::Extend {
+        if action.keeps_delivery() {
             self.extend_cancelled_run(token.id, now_ms);
             return false;
         }
@@ -164,7 +209,7 @@ impl Group {
                 );
                 return Settled::Done;
             }
-            Action::Extend => {
+            Action::Extend | Action::Save(_) => {
                 if let Some(owner) =
                     pending.owner().filter(|_| rules.has(Behaviour::ExtensionSeesConsumer))
                 {

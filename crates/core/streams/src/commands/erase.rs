@@ -1,5 +1,6 @@
 //! Carries out one step of an erasure. It is never refused for a limit, and keeps the stream's request ids.
 
+use base::EntryId;
 use bytes::Bytes;
 
 use super::context::{ApplyContext, Outcome};
@@ -32,9 +33,9 @@ impl ApplyContext<'_> {
     }
 
     fn erase_in_group(&mut self, key: &Bytes, plan: GroupPlan) -> Result<(), Stop> {
-        let GroupPlan { name, outcomes, reasons, open } = plan;
+        let GroupPlan { name, outcomes, reasons, saved, open } = plan;
         self.remove_outcomes(key, &name, &Vec::from_iter(outcomes))?;
-        if reasons.is_empty() && open.is_empty() {
+        if reasons.is_empty() && saved.is_empty() && open.is_empty() {
             return Ok(());
         }
         let now_ms = self.now_ms;
@@ -42,12 +43,14 @@ impl ApplyContext<'_> {
         let mut effects = Effects::default();
         let group = self.group_of_key(key, &name)?;
         reasons.iter().for_each(|id| group.drop_reason(*id));
+        saved.iter().for_each(|id| group.discard_value(*id));
         for &(id, is_ahead) in &open {
             let remembered = group.to_remember(rules, now_ms, id, is_ahead);
             let ending = Ending::Cancelled { reason: Bytes::new(), remembered };
             group.end_job(rules, now_ms, id, ending, &mut effects);
         }
         self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * (reasons.len() + open.len()));
+        self.remove_values(key, &name, &saved)?;
         Ok(self.carry_out(key, &name, effects)?)
     }
 
@@ -58,11 +61,12 @@ impl ApplyContext<'_> {
             && let Some(timetable) = &stream.timetable
         {
             let number = stream.number;
-            let last_id = stream.meta.last_id;
             let producer = request(name, &timetable.fields(self.blocks, record)?, self.state.rules);
             let request = Request::single(&producer);
             if self.added_before(key, Some(request)) == Ok(None) {
-                let id_bytes = self.state.change_ids(number, |ids| ids.remember(request, last_id));
+                // The request has no entry, so it must not name that of another one.
+                let id_bytes =
+                    self.state.change_ids(number, |ids| ids.remember(request, EntryId::MIN));
                 self.state.note_dirty_bytes(dirty::PRODUCER_ID_BYTES + id_bytes);
             }
         }

@@ -3,6 +3,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::error::Stop;
 use crate::api::reply::Reply;
 use crate::shard::dirty;
 
@@ -18,11 +19,21 @@ impl ApplyContext<'_> {
         consumer: &Bytes,
         ids: &[EntryId],
     ) -> Outcome {
+        self.extend_own(key, name, consumer, ids).map(Reply::Ids)
+    }
+
+    pub(super) fn extend_own(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+        consumer: &Bytes,
+        ids: &[EntryId],
+    ) -> Result<Vec<EntryId>, Stop> {
         let now_ms = self.now_ms;
         let rules = self.state.rules;
         let group = self.group_of_key(key, name)?;
         let Some(consumer) = group.consumer_number(consumer) else {
-            return Ok(Reply::Ids(Vec::new()));
+            return Ok(Vec::new());
         };
         group.see(consumer, now_ms);
         let mut extended = Vec::new();
@@ -38,6 +49,6 @@ impl ApplyContext<'_> {
             }
         }
         self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * extended.len());
-        Ok(Reply::Ids(extended))
+        Ok(extended)
     }
 }

@@ -1,16 +1,18 @@
 //! The metadata of a dead letter: six fields behind the entry's own, which say where it came from and
-//! why its group gave it up.
+//! why its group gave it up. A seventh follows if its job had a saved value.
 
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::limits::DELIVERIES_MAX;
+use crate::api::limits::{DELIVERIES_MAX, SAVED_BYTES_MAX};
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::texts::Texts;
 
 /// The names of the fields that are added to a dead letter, in the order in which they are stored.
 const NAMES: [&str; 6] =
     ["weir-stream", "weir-id", "weir-group", "weir-consumer", "weir-deliveries", "weir-reason"];
+
+const SAVED_NAME: &[u8] = b"weir-saved";
 
 /// The fields that a dead letter gets in addition to the entry's own: where the entry came from, and why
 /// its group gave it up.
@@ -22,6 +24,7 @@ pub(super) struct NewMetadata<'a> {
     pub(super) consumer: &'a [u8],
     pub(super) deliveries: u64,
     pub(super) reason: &'a [u8],
+    pub(super) saved: Option<&'a [u8]>,
 }
 
 impl NewMetadata<'_> {
@@ -42,8 +45,9 @@ impl NewMetadata<'_> {
             self.reason,
         ];
         let metadata = NAMES.iter().zip(values).flat_map(|(name, value)| [name.as_bytes(), value]);
+        let metadata = metadata.chain(self.saved.into_iter().flat_map(|value| [SAVED_NAME, value]));
         if rules.has(Behaviour::ReplacedMetadata) {
-            Texts::of(content(fields).chain(metadata))
+            Texts::of(content(fields, rules).chain(metadata))
         } else {
             Texts::of(fields.iter().chain(metadata))
         }
@@ -51,10 +55,16 @@ impl NewMetadata<'_> {
 }
 
 /// The names and values of an entry, without those of any metadata.
-fn content(fields: &Texts) -> impl Iterator<Item = &[u8]> + Clone {
+fn content(fields: &Texts, rules: Rules) -> impl Iterator<Item = &[u8]> + Clone {
     let pairs = fields.iter().step_by(2).zip(fields.iter().skip(1).step_by(2));
-    let own = pairs.filter(|(name, _)| !NAMES.iter().any(|metadata| metadata.as_bytes() == *name));
+    let own = pairs.filter(move |(name, _)| {
+        !NAMES.iter().any(|metadata| metadata.as_bytes() == *name) && !is_saved_name(name, rules)
+    });
     own.flat_map(|(name, value)| [name, value])
+}
+
+fn is_saved_name(name: &[u8], rules: Rules) -> bool {
+    name == SAVED_NAME && rules.has(Behaviour::MarkedJobs)
 }
 
 /// The metadata read from a dead letter's fields: where the entry came from, and why its group gave it
@@ -68,6 +78,7 @@ pub struct DeadLetterMetadata {
     pub consumer: Bytes,
     pub deliveries: Option<u64>,
     pub reason: Bytes,
+    pub saved: Option<Bytes>,
     /// The fields before the metadata. There are none if the entry consisted only of earlier metadata.
     pub fields: Texts,
 }
@@ -81,9 +92,11 @@ impl DeadLetterMetadata {
     /// Parses the metadata from an entry's fields; `None` if the entry is no dead
     /// letter.
     pub(super) fn read(all: &Texts, rules: Rules) -> Option<Self> {
-        let own = all.count().checked_sub(2 * NAMES.len())?;
+        let has_saved = is_saved_name(all.iter().nth(all.count().checked_sub(2)?)?, rules);
+        let own = all.count().checked_sub(2 * (NAMES.len() + usize::from(has_saved)))?;
         let metadata = all.iter().skip(own);
-        let has_metadata = metadata.clone().step_by(2).eq(NAMES.map(str::as_bytes));
+        let has_metadata =
+            metadata.clone().step_by(2).take(NAMES.len()).eq(NAMES.map(str::as_bytes));
         if !has_metadata || (own == 0 && !rules.has(Behaviour::ReplacedMetadata)) {
             return None;
         }
@@ -95,13 +108,15 @@ impl DeadLetterMetadata {
         let consumer = values.next()?;
         let deliveries = str::from_utf8(&values.next()?).ok().and_then(|it| it.parse().ok());
         let reason = values.next()?;
+        // Any client can append a letter, so the value may be longer than a job's can be.
+        let saved = values.next().filter(|value| value.len() <= SAVED_BYTES_MAX);
         let fields = Texts::of(all.iter().take(own));
-        Some(Self { stream, id, group, consumer, deliveries, reason, fields })
+        Some(Self { stream, id, group, consumer, deliveries, reason, saved, fields })
     }
 
     /// Whether an entry with these fields is the one that became this dead letter.
-    pub(super) fn has_content_of(&self, fields: &Texts) -> bool {
-        content(&self.fields).eq(content(fields))
+    pub(super) fn has_content_of(&self, fields: &Texts, rules: Rules) -> bool {
+        content(&self.fields, rules).eq(content(fields, rules))
     }
 }
 

@@ -40,12 +40,7 @@ impl ApplyContext<'_> {
                 }
                 None => continue,
             };
-            let counted = match nack.mode {
-                NackMode::Silent => before.saturating_sub(1),
-                NackMode::Fail => before,
-                NackMode::Fatal => DELIVERIES_MAX,
-            };
-            let deliveries = nack.deliveries.unwrap_or(counted);
+            let deliveries = deliveries_after(nack, before);
             group.note_settlement(rules, *id, now_ms);
             match &policy {
                 None => group.release(*id, deliveries),
@@ -73,6 +68,7 @@ impl ApplyContext<'_> {
             released += 1;
         }
         stream.put_group(&nack.group, group);
+        self.note_changed(&nack.key, &nack.group, nack.ids.iter().copied());
         self.remove_outcomes(&nack.key, &nack.group, &forced)?;
         self.give_up(&nack.key, &nack.group, &given_up)?;
         if released > 0 || frees_key {
@@ -82,4 +78,13 @@ impl ApplyContext<'_> {
         }
         Ok(Reply::Count(released))
     }
+}
+
+/// The delivery count of an entry that is given back.
+fn deliveries_after(nack: &Nack, before: u64) -> u64 {
+    nack.deliveries.unwrap_or(match nack.mode {
+        NackMode::Silent => before.saturating_sub(1),
+        NackMode::Fail => before,
+        NackMode::Fatal => DELIVERIES_MAX,
+    })
 }

@@ -10,7 +10,7 @@ use super::context::{ApplyContext, Outcome};
 use crate::api::controls::ObstacleKind;
 use crate::api::delivery::cut_text;
 use crate::api::error::Fault;
-use crate::api::event::EndedJobs;
+use crate::api::event::{Event, NamedJobs};
 use crate::api::jobs::{End, JobResult};
 use crate::api::limits::{
     EXPIRED_OUTCOMES_MAX, OUTCOME_INLINE_BYTES_MAX, OUTCOMES_MAX, RECORDED_OUTCOMES_MAX,
@@ -19,7 +19,7 @@ use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
 use crate::data::groups::ending::Effects;
 use crate::data::groups::group::Group;
-use crate::data::timetable::outcome::ListNumber;
+use crate::data::timetable::outcome::{ListNumber, LongTexts};
 use crate::data::timetable::outcomes::Ended;
 
 /// The outcomes that one command adds to the list of one group.
@@ -58,13 +58,14 @@ impl ApplyContext<'_> {
         name: &Bytes,
         effects: Effects,
     ) -> Result<(), Fault> {
+        self.count(key, name, effects.activity);
         if effects.wakes_readers {
             self.wake_readers(key, name);
         }
         let Some(&last) = effects.outcomes.keys().next_back() else { return Ok(()) };
         let ids = effects.outcomes.keys().copied().collect();
-        let ended = EndedJobs { key: key.clone(), group: Some(name.clone()), ids };
-        self.state.running.ended_jobs.push(ended);
+        let ended = NamedJobs { key: key.clone(), group: Some(name.clone()), ids };
+        self.state.running.job_events.push(Event::JobsEnded(ended));
         let ends = self.find_group(key, name).and_then(|group| Ends::of(group, effects.outcomes));
         ends.map_or(Ok(()), |ends| self.record(key, name, ends, last))
     }
@@ -84,6 +85,16 @@ impl ApplyContext<'_> {
         let Some(list) = stream.and_then(|it| it.groups.get(name)?.meta.outcomes) else {
             return Ok(());
         };
+        self.remove_from_list(key, list, ids)
+    }
+
+    /// Removes the outcomes, or the saved values, of those jobs that have one in a list.
+    pub(super) fn remove_from_list(
+        &mut self,
+        key: &Bytes,
+        list: ListNumber,
+        ids: &[EntryId],
+    ) -> Result<(), Fault> {
         self.state.running.handled_items += ids.len() as u64;
         self.change_timetable(key, |timetable, blocks| {
             timetable.outcomes.remove(
@@ -109,9 +120,14 @@ impl ApplyContext<'_> {
     ) -> Result<(), Fault> {
         let Ends { list, keep_ms, .. } = ends;
         let now_ms = self.now_ms;
-        let may_grow = self.state.running.restriction.as_ref().is_none_or(|it| it.admits_outcomes);
+        let may_grow = self.state.running.may_add_outcomes();
         let mut has_dropped = !may_grow && ends.shorten();
         let rules = self.state.rules;
+        let long_texts = if rules.has(Behaviour::ArchivedTexts) {
+            LongTexts::Archivable
+        } else {
+            LongTexts::Stored
+        };
         let count = ends.by_job.len();
         let step_count =
             if rules.has(Behaviour::PagesCount) { RECORDED_OUTCOMES_MAX } else { count };
@@ -121,7 +137,7 @@ impl ApplyContext<'_> {
             let count_max = if may_grow { OUTCOMES_MAX } else { kept_count.min(OUTCOMES_MAX) };
             let mut left = ends.by_job.into_iter();
             while let ends @ [_, ..] = &Vec::from_iter(left.by_ref().take(step_count))[..] {
-                let ended = Ended { list, keep_ms, now_ms, rules, ends, count_max };
+                let ended = Ended { list, keep_ms, now_ms, long_texts, ends, count_max };
                 has_dropped |= timetable.outcomes.add(&mut timetable.parts, blocks, &ended)?;
             }
             Ok(())

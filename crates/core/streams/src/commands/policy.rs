@@ -5,12 +5,15 @@ use bytes::Bytes;
 
 use crate::api::command::GroupStart;
 use crate::api::controls::{ObstacleKind, Pause};
-use crate::api::error::Refusal;
+use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::event::Event;
+use crate::api::jobs::NewDeadline;
 use crate::api::limits::{NAME_BYTES_MAX, ORDER_FIELD_BYTES_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::{Fate, Policy, PolicyPatch, ReleasedPatch, Value};
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
+use crate::data::groups::ending::Effects;
+use crate::data::groups::late_jobs::LateIds;
 use crate::data::groups::losses::Losses;
 use crate::data::reading::budget::BlockBudget;
 use crate::shard::dirty;
@@ -32,6 +35,7 @@ impl ApplyContext<'_> {
         if let Some(policy) = policy {
             policy.check(key)?;
         }
+        let had_start_within_ms = group.start_within_ms();
         let had_bound = group.backlog_max().is_some();
         let ack_wait_ms = policy.and_then(|policy| policy.ack_wait_ms);
         let promised = if rules.has(Behaviour::PromisedAckWait) {
@@ -46,6 +50,9 @@ impl ApplyContext<'_> {
         if !had_bound {
             stream.recount_ahead(self.blocks, name)?;
         }
+        if policy.and_then(|it| it.start_within_ms) != had_start_within_ms {
+            self.note_new_deadline(key, name)?;
+        }
         self.state.note_dirty_bytes(
             dirty::RECORD_BYTES
                 + dirty::ORDERED_ENTRY_BYTES * reordered
@@ -54,6 +61,39 @@ impl ApplyContext<'_> {
         self.state.update_upkeep(key);
         self.events.push(Event::PolicySet { key: key.clone(), group: name.clone() });
         Ok(Reply::Ok)
+    }
+
+    /// Counts the jobs that a group's new STARTWITHIN will end, for the log.
+    fn note_new_deadline(&mut self, key: &Bytes, name: &Bytes) -> Result<(), Fault> {
+        if let Some((stream, group)) = self.state.find_stream(key).zip(self.find_group(key, name))
+            && let Some(late) = LateIds::at(self.now_ms, group.start_within_ms())
+        {
+            let late_count = stream.count_late(self.blocks, group, &late)?;
+            let deadline = NewDeadline { key: key.clone(), group: name.clone(), late_count };
+            self.state.count(|it| it.new_deadlines.push(deadline));
+        }
+        Ok(())
+    }
+
+    /// Ends the first late jobs of a group, and removes stale saved values. Returns how many jobs that concerns.
+    fn tidy_jobs(&mut self, key: &Bytes, name: &Bytes) -> Result<usize, Stop> {
+        let Some(group) = self.find_group(key, name) else { return Ok(0) };
+        let stale = Vec::from_iter(group.stale_values().take(UPKEEP_ENTRIES_MAX));
+        let late = group.late_ids(self.now_ms, self.state.clock_ahead_ms(self.stamp));
+        self.remove_values(key, name, &stale)?;
+        let now = (self.state.rules, self.now_ms);
+        let mut examined_count = 0;
+        if let Some(late) = late
+            && let Some(stream) = self.state.find_stream_mut(key)
+            && let Some(mut group) = stream.take_group(name)
+        {
+            let mut effects = Effects::default();
+            examined_count =
+                stream.end_late_jobs(self.blocks, &mut group, now, &late, &mut effects)?;
+            stream.put_group(name, group);
+            self.carry_out(key, name, effects)?;
+        }
+        Ok(stale.len() + examined_count)
     }
 
     pub(super) fn update_policy(
@@ -89,7 +129,7 @@ impl ApplyContext<'_> {
     /// Does what is due in a group, for up to [`UPKEEP_ENTRIES_MAX`] entries: gives back those of
     /// deleted consumers and, among `ids`, gives up those that were delivered too often and forgets
     /// those that the stream no longer has. Also reads unknown keys, frees the keys of cancelled jobs that have
-    /// timed out, and removes a pause whose time is over. Returns the number of changes.
+    /// timed out, ends late jobs, and removes stale values and a pause whose time is over. Returns the number of changes.
     pub(super) fn group_due(&mut self, key: &Bytes, name: &Bytes, ids: &[EntryId]) -> Outcome {
         let Self { now_ms, blocks, .. } = *self;
         let rules = self.state.rules;
@@ -134,7 +174,7 @@ impl ApplyContext<'_> {
         if resumes {
             self.state.touch_resumed(key);
         }
-        done += self.give_up(key, name, &given_up)?;
+        done += self.give_up(key, name, &given_up)? + self.tidy_jobs(key, name)?;
         self.state.note_dirty_bytes(dirty::PENDING_ENTRY_BYTES * done);
         self.state.update_upkeep(key);
         if may_deliver_more && done > 0 {
@@ -155,6 +195,9 @@ impl Policy {
         }
         if self.order_by.is_some() && self.priority_by.is_some() {
             return Err(Refusal::PriorityBesideOrder);
+        }
+        if self.start_within_ms.is_some() && self.newest_wins {
+            return Err(Refusal::DeadlineBesideNewest);
         }
         if self.protect && self.no_protect {
             return Err(Refusal::ProtectBesideNoProtect);

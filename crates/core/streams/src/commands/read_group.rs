@@ -4,6 +4,7 @@
 //! only what that allows.
 
 mod ordered;
+mod outdated;
 mod retries;
 
 use base::EntryId;
@@ -18,7 +19,9 @@ use crate::api::reply::{Delivery, EntryRef, PreviousDelivery, Reply};
 use crate::api::restriction::Intake;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
+use crate::data::groups::ending::Effects;
 use crate::data::groups::group::Group;
+use crate::data::groups::late_jobs::LateIds;
 use crate::data::groups::offer::Offer;
 use crate::data::groups::pending::{ConsumerNumber, Ownership, Pending};
 use crate::data::groups::reader_view::ReaderView;
@@ -94,15 +97,17 @@ impl ApplyContext<'_> {
     ) -> Result<Portion, Stop> {
         let Self { blocks, now_ms, .. } = *self;
         let rules = self.state.rules;
-        let restriction = self.state.running.restriction.as_ref();
-        let intake = restriction.map_or(Intake::UNLIMITED, |it| it.intake_of(key));
+        let intake = self.intake_of(key);
         let may_look_ahead = self.state.running.may_look_ahead();
+        let ahead_ms = self.state.clock_ahead_ms(self.stamp);
         let Some(stream) = self.state.stream_mut(key)? else { return Ok(Portion::default()) };
         let Some(mut group) = stream.take_group(&read.group) else { return Ok(Portion::default()) };
         let (consumer, created) = group.consumer_or_new(&read.consumer, now_ms);
         group.see(consumer, now_ms);
         let mut reader = ReadingConsumer {
             offer: group.offer(rules, read.receiver, now_ms),
+            late: group.late_ids(now_ms, ahead_ms),
+            effects: Effects::default(),
             is_round: false,
             free_places: 0,
             intake,
@@ -129,28 +134,39 @@ impl ApplyContext<'_> {
             }
         };
         let ReadingConsumer { exhausted, has_last, redelivered, keys_read, intake, .. } = reader;
+        let mut effects = reader.effects;
         let uncounted = if is_planted(Bug::RateIgnoresRetries) { redelivered } else { 0 };
         group.charge_rate(now_ms, entries.len() - uncounted);
         let handed_out = if read.no_ack && from == ReadFrom::New { &entries[..] } else { &[] };
-        let effects = group.end_read(rules, now_ms, handed_out.iter().map(|(id, _)| *id));
+        group.end_read(rules, now_ms, handed_out.iter().map(|(id, _)| *id), &mut effects);
         stream.put_group(&read.group, group);
         self.carry_out(key, &read.group, effects)?;
-        if let Some(left) =
-            self.state.running.restriction.as_mut().and_then(|it| it.intakes.get_mut(key))
-        {
-            *left = intake;
-        }
+        self.note_changed(key, &read.group, entries.iter().map(|(id, _)| *id));
+        self.note_intake_left(key, intake);
         self.state.note_dirty_bytes(dirty::ORDERED_ENTRY_BYTES * keys_read);
         self.state.running.handled_items += (entries.len() + keys_read) as u64;
         self.count(key, &read.group, Activity::of_deliveries(entries.len(), redelivered));
         if created {
-            self.state.note_dirty_bytes(dirty::RECORD_BYTES + read.consumer.len());
-            let key = key.clone();
-            let group = read.group.clone();
-            self.events.push(Event::ConsumerCreated { key, group });
+            self.note_new_reader(key, read);
         }
         self.give_up(key, &read.group, &exhausted)?;
         Ok(Portion { entries, is_last: has_last })
+    }
+
+    fn intake_of(&self, key: &Bytes) -> Intake {
+        self.state.running.restriction.as_ref().map_or(Intake::UNLIMITED, |it| it.intake_of(key))
+    }
+
+    fn note_intake_left(&mut self, key: &Bytes, intake: Intake) {
+        let restriction = self.state.running.restriction.as_mut();
+        if let Some(left) = restriction.and_then(|it| it.intakes.get_mut(key)) {
+            *left = intake;
+        }
+    }
+
+    fn note_new_reader(&mut self, key: &Bytes, read: &ReadGroup) {
+        self.state.note_dirty_bytes(dirty::RECORD_BYTES + read.consumer.len());
+        self.events.push(Event::ConsumerCreated { key: key.clone(), group: read.group.clone() });
     }
 }
 
@@ -175,6 +191,10 @@ struct ReadingConsumer<'a> {
     streams: usize,
     consumer: ConsumerNumber,
     offer: Offer,
+    /// With STARTWITHIN, the ids of the jobs that the read ends instead of delivering them.
+    late: Option<LateIds>,
+    /// The effects of the jobs that the read has ended.
+    effects: Effects,
     /// Whether the read skips entries that must be alone in a reply. This gives other entries a turn (a
     /// *round*) between two such deliveries.
     is_round: bool,
@@ -249,7 +269,9 @@ impl ReadingConsumer<'_> {
         let mut delivered = self.deliver_again(read, entries_max)?;
         let new_max =
             self.group.room(self.rules, self.now_ms, entries_max - delivered.len() as u64);
-        let further = if self.group.is_ordered() || self.group.cancelled_ahead_count() > 0 {
+        let may_skip = self.group.cancelled_ahead_count() > 0
+            || self.late.as_ref().is_some_and(|late| late.last() > self.group.meta.last_id);
+        let further = if self.group.is_ordered() || may_skip {
             self.deliver_in_order(read, new_max)?
         } else {
             self.deliver_next(read, new_max)?
@@ -272,7 +294,7 @@ impl ReadingConsumer<'_> {
         };
         let entries_max = entries_max.min(self.new_entries_max(read));
         let ids = RangeRead { entries_max, ..range }.ids(self.stream, self.blocks, self.budget)?;
-        self.move_past(&ids);
+        self.stream.move_past(self.group, &ids);
         if !read.no_ack {
             for id in &ids {
                 // An entry may be pending already, if the group was moved back. Its count starts
@@ -302,14 +324,6 @@ impl ReadingConsumer<'_> {
         self.group.allowance(self.now_ms, wanted).count
     }
 
-    /// Moves the group past the entries that follow its position.
-    fn move_past(&mut self, ids: &[EntryId]) {
-        let Some(last) = ids.last() else { return };
-        self.group.meta.change().entries_read = entries_read_after(self.stream, self.group, ids);
-        self.group.lower_ahead_count(ids.len() as u64);
-        self.group.meta.change().last_id = *last;
-    }
-
     /// Whether the reply has room for this entry plus `more_bytes`. If so, charges both to the read's budget.
     fn admit(&mut self, id: EntryId, more_bytes: u64) -> Result<bool, Fault> {
         let bytes = if self.budget.limits_bytes() {
@@ -319,21 +333,4 @@ impl ReadingConsumer<'_> {
         };
         Ok(self.budget.admit(|| bytes + more_bytes))
     }
-}
-
-/// How many entries the group has read after these are delivered, if that is known.
-fn entries_read_after(stream: &Stream, group: &Group, ids: &[EntryId]) -> Option<u64> {
-    let first = stream.first_id();
-    let mut read = group.meta.entries_read;
-    let mut last = group.meta.last_id;
-    for id in ids {
-        read = match read {
-            Some(count) if last >= first && !stream.has_tombstone_from(last) => {
-                Some(count.saturating_add(1))
-            }
-            _ => stream.added_up_to(*id),
-        };
-        last = *id;
-    }
-    read
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::api::command::Add;
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
-use crate::api::policy::{RedriveRange, Redriven};
+use crate::api::policy::{RedriveOptions, RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
 use crate::api::rules::Behaviour;
 use crate::data::by_key::order::{Key, Stage};
@@ -27,16 +27,16 @@ use super::letter_metadata::DeadLetterMetadata;
 /// The stream and the group whose dead letters to redrive; `None` is all.
 type Only<'a> = Option<&'a (Bytes, Bytes)>;
 
-/// What one redrive does with entries that their streams no longer have.
-struct Missing {
-    are_added: bool,
+/// One redrive that is under way.
+struct Redriving {
+    options: RedriveOptions,
     /// The stream, the group and the ORDERBY key of each entry that the redrive has appended anew.
     appended: BTreeSet<(Bytes, Bytes, u64)>,
 }
 
-impl Missing {
-    fn new(are_added: bool) -> Self {
-        Self { are_added, appended: BTreeSet::new() }
+impl Redriving {
+    fn new(options: RedriveOptions) -> Self {
+        Self { options, appended: BTreeSet::new() }
     }
 }
 
@@ -46,21 +46,26 @@ enum Found {
     Nothing,
     /// An entry that is not a dead letter: it has no valid metadata.
     Other,
-    DeadLetter(DeadLetterMetadata),
+    DeadLetter(Box<DeadLetterMetadata>),
 }
 
 impl ApplyContext<'_> {
     /// Redrives dead letters of the stream `key`. An entry that its stream no longer has is added
     /// anew if `add_missing` says so; it stays a dead letter otherwise.
-    pub(super) fn redrive(&mut self, key: &Bytes, ids: &[EntryId], add_missing: bool) -> Outcome {
-        if add_missing {
+    pub(super) fn redrive(
+        &mut self,
+        key: &Bytes,
+        ids: &[EntryId],
+        options: RedriveOptions,
+    ) -> Outcome {
+        if options.add_missing {
             self.check_letters_size(key, ids)?;
         }
         self.check_policies(key, ids, None)?;
-        let mut missing = Missing::new(add_missing);
+        let mut redriving = Redriving::new(options);
         let mut done = Vec::with_capacity(ids.len());
         for id in ids {
-            done.push(match self.redrive_one(key, *id, None, &mut missing) {
+            done.push(match self.redrive_one(key, *id, None, &mut redriving) {
                 // A refusal of the whole command would hide that earlier ids were redriven.
                 Err(Stop::Refused(_)) if self.state.rules.has(Behaviour::SafeRedrives) => {
                     Deleted::Kept
@@ -80,9 +85,9 @@ impl ApplyContext<'_> {
         let read = RangeRead::range(range.start, end, false, REDRIVE_ENTRIES_MAX);
         let ids = read.ids(dead, self.blocks, &mut ReadBudget::unbounded())?;
         self.check_policies(&range.key, &ids, range.origin.as_ref())?;
-        let mut missing = Missing::new(range.add_missing);
+        let mut redriving = Redriving::new(range.options);
         for id in ids {
-            match self.redrive_one(&range.key, id, range.origin.as_ref(), &mut missing) {
+            match self.redrive_one(&range.key, id, range.origin.as_ref(), &mut redriving) {
                 Ok(Deleted::Done) => redriven.done += 1,
                 Ok(Deleted::Missing) => {}
                 Ok(Deleted::Kept) | Err(Stop::Refused(_)) => redriven.kept += 1,
@@ -123,7 +128,7 @@ impl ApplyContext<'_> {
                 continue;
             };
             if self.group_of(&origin).is_some_and(|group| group.meta.policy.is_none()) {
-                let DeadLetterMetadata { stream: key, group, .. } = origin;
+                let DeadLetterMetadata { stream: key, group, .. } = *origin;
                 return Err(Refusal::RedriveNeedsPolicy { key, group }.into());
             }
         }
@@ -147,7 +152,7 @@ impl ApplyContext<'_> {
         }
         self.expire_key(&origin.stream);
         self.state.load_key(self.blocks, &origin.stream)?;
-        Ok(Found::DeadLetter(origin))
+        Ok(Found::DeadLetter(origin.into()))
     }
 
     fn group_of(&self, origin: &DeadLetterMetadata) -> Option<&Group> {
@@ -159,7 +164,7 @@ impl ApplyContext<'_> {
         key: &Bytes,
         id: EntryId,
         only: Only<'_>,
-        missing: &mut Missing,
+        redriving: &mut Redriving,
     ) -> Result<Deleted, Stop> {
         let origin = match self.find_dead_letter(key, id, only)? {
             Found::Nothing => return Ok(Deleted::Missing),
@@ -178,13 +183,15 @@ impl ApplyContext<'_> {
         let queue = queue_of(&origin, group)
             .filter(|_| self.state.rules.has(Behaviour::RedriveKeepsKeyOrder));
         // A key's entries are delivered by id, so in its old place this one would overtake.
-        let follows_appended = queue.as_ref().is_some_and(|it| missing.appended.contains(it))
+        let follows_appended = queue.as_ref().is_some_and(|it| redriving.appended.contains(it))
             && !group.is_unfinished(origin.id)
             && origin.id <= last_delivered;
         let has_entry = self.has_entry(&origin, key, id)?;
+        let saved = origin.saved.as_ref().filter(|_| !redriving.options.afresh);
         if has_entry && !follows_appended {
             self.make_due(&origin, origin.id)?;
-        } else if missing.are_added
+            self.resume(&origin, origin.id, saved)?;
+        } else if redriving.options.add_missing
             && origin.fields.count() > 0
             && let Some(others) = self.other_groups(&origin)
         {
@@ -192,26 +199,42 @@ impl ApplyContext<'_> {
             let fields = origin.fields.clone();
             self.count_copied_letter(&fields);
             let added = self.add(&Add { key, fields, must_exist: true, ..Add::default() })?;
-            missing.appended.extend(queue);
+            redriving.appended.extend(queue);
             // The job goes on under its new id, so the old one is no longer dead. But another entry may have that id by now.
             if has_entry || !self.has_id(&origin)? {
                 self.remove_outcomes(&origin.stream, &origin.group, &[origin.id])?;
             }
             if let Reply::Added(new) = added {
                 self.exclude_from(&origin.stream, &others, new);
-            }
-            // A group that was moved beyond the end of its stream would pass over the new entry.
-            if let Reply::Added(new) = added
-                && new <= last_delivered
-                && self.state.rules.has(Behaviour::SafeRedrives)
-            {
-                self.make_due(&origin, new)?;
+                // A group that was moved beyond the end of its stream would pass over the new entry.
+                if new <= last_delivered && self.state.rules.has(Behaviour::SafeRedrives) {
+                    self.make_due(&origin, new)?;
+                }
+                self.resume(&origin, new, saved)?;
             }
         } else {
             return Ok(Deleted::Kept);
         }
         self.delete_entries(key, &[id])?;
         Ok(Deleted::Done)
+    }
+
+    /// Lets a redriven job go on where it was: it counts as begun, and has this saved value.
+    fn resume(
+        &mut self,
+        origin: &DeadLetterMetadata,
+        id: EntryId,
+        saved: Option<&Bytes>,
+    ) -> Result<(), Stop> {
+        let rules = self.state.rules;
+        if !rules.has(Behaviour::MarkedJobs) {
+            return Ok(());
+        }
+        let group = self.group_of_key(&origin.stream, &origin.group)?;
+        if !group.has_begun(id) {
+            group.mark_begun(rules, id);
+        }
+        self.restore_value(&origin.stream, &origin.group, id, saved)
     }
 
     fn is_cancelled(&self, origin: &DeadLetterMetadata, group: &Group) -> Result<bool, Fault> {
@@ -265,7 +288,7 @@ impl ApplyContext<'_> {
             return Ok(false);
         }
         let fields = stream.fields(self.blocks, origin.id)?;
-        Ok(fields.is_some_and(|fields| origin.has_content_of(&fields)))
+        Ok(fields.is_some_and(|fields| origin.has_content_of(&fields, self.state.rules)))
     }
 
     /// Whether the stream of a dead letter has any entry with its id.

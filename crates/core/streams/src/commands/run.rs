@@ -119,8 +119,11 @@ impl ApplyContext<'_> {
             SettlementCommand::Complete { key, group, id, result } => {
                 self.ack(key, group, &[*id], result)
             }
-            SettlementCommand::Cancel { key, group, id, reason } => {
-                self.cancel(key, group, *id, reason)
+            SettlementCommand::Cancel { key, group, job, reason } => {
+                self.cancel_named(key, group, job, reason)
+            }
+            SettlementCommand::Save { key, group, consumer, id, value } => {
+                self.save(key, group, consumer, *id, value)
             }
             SettlementCommand::FreeKeys { key, group, consumer, min_idle_ms } => {
                 self.free_keys(key, group, consumer.as_ref(), *min_idle_ms)
@@ -129,9 +132,7 @@ impl ApplyContext<'_> {
             SettlementCommand::Extend { key, group, consumer, ids } => {
                 self.extend(key, group, consumer, ids)
             }
-            SettlementCommand::Redrive { key, ids, add_missing } => {
-                self.redrive(key, ids, *add_missing)
-            }
+            SettlementCommand::Redrive { key, ids, options } => self.redrive(key, ids, *options),
             SettlementCommand::RedriveRange(range) => self.redrive_range(range),
             SettlementCommand::Settle { key, group, settlements } => {
                 self.settle(key, group, settlements)

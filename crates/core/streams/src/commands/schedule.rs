@@ -103,12 +103,17 @@ impl ApplyContext<'_> {
             Some(_) => {}
             None => drop(self.state.add_stream(key)),
         }
+        let guard = guard_of(schedule, replaced.as_ref(), self.now_ms);
+        if let (Naming::Debouncing { wait_ms_max, .. }, Guard::Debounce { first_ms }) =
+            (naming, guard)
+        {
+            due_ms = due_ms.min(first_ms.saturating_add(*wait_ms_max));
+        }
         let (position, name) = match given_name {
             // A copy: the name is a slice of a whole batch, and the reply may be kept for long.
             Some(name) => (self.take_position(due_ms), Bytes::copy_from_slice(name)),
             None => self.make_name(key, due_ms)?,
         };
-        let guard = guard_of(schedule, replaced.as_ref());
         self.change_timetable(key, |timetable, blocks| {
             if let Some(replaced) = &replaced {
                 timetable.remove(blocks, replaced)?;
@@ -307,7 +312,12 @@ impl ApplyContext<'_> {
 /// The producer under which a stream remembers the request that scheduled an entry.
 pub(super) fn request(name: &Bytes, fields: &Texts, rules: Rules) -> Producer {
     let content = rules.has(Behaviour::ComparedRequests).then(|| ContentHash::of([fields]));
-    Producer { content, ..Producer::new(name.clone(), Bytes::from_static(b"scheduled")) }
+    Producer { content, ..scheduling_producer(name) }
+}
+
+/// As [`request`], whatever the entry's fields are.
+pub(super) fn scheduling_producer(name: &Bytes) -> Producer {
+    Producer::new(name.clone(), Bytes::from_static(b"scheduled"))
 }
 
 /// Refuses a request for a name under which a different entry waits. A delay is not compared: when a request is
@@ -318,9 +328,8 @@ pub(super) fn check_same(
     present: &Record,
     schedule: &Schedule,
 ) -> Result<(), Stop> {
-    let is_no_overlap = |guard| matches!(guard, Guard::NoOverlap { .. });
     let is_same = present.repeat == schedule.when.repeat()
-        && is_no_overlap(present.guard) == is_no_overlap(guard_of(schedule, None))
+        && matches!(present.guard, Guard::NoOverlap { .. }) == is_no_overlap(schedule)
         && !matches!(schedule.when, When::AtMs(at_ms) if at_ms != present.position.ms)
         && ContentHash::of([&timetable.fields(blocks, present)?])
             == ContentHash::of([&schedule.fields]);
@@ -328,15 +337,26 @@ pub(super) fn check_same(
 }
 
 /// The guard of a new scheduled entry. A repeating entry with NOOVERLAP inherits the last appended id and the
-/// count of skipped times from the entry that it replaces.
-fn guard_of(schedule: &Schedule, replaced: Option<&Record>) -> Guard {
-    let no_overlap = schedule.no_overlap && schedule.when.repeat().is_some();
+/// count of skipped times from the entry that it replaces. An entry with MAXWAIT inherits the time of the first call.
+fn guard_of(schedule: &Schedule, replaced: Option<&Record>, now_ms: u64) -> Guard {
+    let no_overlap = is_no_overlap(schedule);
+    let debounces =
+        matches!(schedule.naming, Naming::Debouncing { .. }) && schedule.when.repeat().is_none();
     match replaced.map(|record| record.guard) {
         Some(guard @ Guard::NoOverlap { .. }) if no_overlap => guard,
         _ if no_overlap => Guard::NoOverlap { last_id: None, skipped_count: 0 },
+        // Only a clock that was ahead leaves a time in the future.
+        Some(Guard::Debounce { first_ms }) if debounces => {
+            Guard::Debounce { first_ms: first_ms.min(now_ms) }
+        }
+        _ if debounces => Guard::Debounce { first_ms: now_ms },
         _ if matches!(schedule.naming, Naming::Request(_)) => Guard::Request,
         _ => Guard::None,
     }
+}
+
+fn is_no_overlap(schedule: &Schedule) -> bool {
+    schedule.no_overlap && schedule.when.repeat().is_some()
 }
 
 /// The cron expressions of these entries, each once.

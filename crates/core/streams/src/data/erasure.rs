@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::blocks::block::Blocks;
 use super::groups::group::Group;
+use super::groups::marks::Value;
 use super::stream::Stream;
 use super::timetable::record::Record;
 use crate::api::erasure::{Erasable, Erased, Erasure, ResultsPosition};
@@ -28,6 +29,8 @@ pub(crate) struct GroupPlan {
     pub(crate) outcomes: BTreeSet<EntryId>,
     /// The pending jobs that have a reason.
     pub(crate) reasons: Vec<EntryId>,
+    /// The jobs that have a saved value, stale or not.
+    pub(crate) saved: Vec<EntryId>,
     /// The jobs to cancel, each with whether the group has yet to read its entry.
     pub(crate) open: Vec<(EntryId, bool)>,
 }
@@ -66,11 +69,16 @@ impl Stream {
                 let is_open = !group.is_cancelled(*id) && (is_ahead || group.is_unfinished(*id));
                 is_open.then_some((*id, is_ahead))
             });
-            plan.erased.results_count += (outcomes.len() + reasons.len()) as u64;
+            let saved = Vec::from_iter(
+                ids.iter().copied().filter(|id| group.mark(*id).value != Value::None),
+            );
+            let saved_count = saved.iter().filter(|id| group.last_save(**id).is_some()).count();
+            plan.erased.results_count += (outcomes.len() + reasons.len() + saved_count) as u64;
             plan.groups.push(GroupPlan {
                 name: name.clone(),
                 outcomes,
                 reasons,
+                saved,
                 open: open.collect(),
             });
         }
@@ -128,7 +136,7 @@ impl Stream {
         Ok(found)
     }
 
-    /// The first `count` outcomes and reasons of a group from an id on: the id of each, and whether it has a text.
+    /// The first `count` outcomes, reasons and saved values of a group from an id on: the id of each, and whether it has a text.
     fn jobs_with_records(
         &self,
         blocks: &dyn Blocks,
@@ -138,6 +146,8 @@ impl Stream {
     ) -> Result<Vec<(EntryId, bool)>, Fault> {
         let reasons = group.reasons.iter().flat_map(|reasons| reasons.texts.from(first));
         let mut jobs = Vec::from_iter(reasons.take(count).map(|(id, _)| (*id, true)));
+        let marks = group.marks.iter().flat_map(|marks| marks.by_job.from(first));
+        jobs.extend(marks.take(count).map(|(id, _)| (*id, group.last_save(*id).is_some())));
         if let Some((timetable, list)) = self.timetable.as_ref().zip(group.meta.outcomes) {
             let records =
                 timetable.outcomes.records_from(&timetable.parts, blocks, list, first, count)?;

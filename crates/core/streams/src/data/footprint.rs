@@ -119,7 +119,8 @@ impl Group {
             + self.owners.heap_bytes()
             + forest_bytes::<EntryId>(self.owners.len(), self.counts.owned as usize)
             + self.meta.calls.heap_bytes()
-            + self.reasons.heap_bytes();
+            + self.reasons.heap_bytes()
+            + self.marks.heap_bytes();
         *self.counted.insert(GroupBytes {
             own,
             consumers,

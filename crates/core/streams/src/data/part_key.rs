@@ -15,6 +15,7 @@
 //! "s" stream 4 group 7 chunk u64          a chunk of the reasons of its pending entries
 //! "s" stream 4 group 8 chunk u64          a chunk of the cancelled jobs ahead of it
 //! "s" stream 4 group 9 chunk u64          a chunk of its cancelled runs
+//! "s" stream 4 group 10 chunk u64         a chunk of the marks of its jobs
 //! "s" stream 5 block u64                  a sealed block
 //! "s" stream 6 chunk u64                  a chunk of its request ids with their texts
 //! "s" stream 7 page u64                   a page of its block index
@@ -89,6 +90,7 @@ const GROUP_RATE: u8 = 6;
 const GROUP_REASONS: u8 = 7;
 const GROUP_CANCELLED: u8 = 8;
 const GROUP_CANCELLED_RUNS: u8 = 9;
+const GROUP_MARKS: u8 = 10;
 
 /// The decoded key of a checkpoint part. A part is one key and value that a checkpoint stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +109,7 @@ pub(crate) enum PartKey {
     ReasonChunk(StreamNumber, GroupNumber, u64),
     CancelledChunk(StreamNumber, GroupNumber, u64),
     CancelledRunChunk(StreamNumber, GroupNumber, u64),
+    MarkChunk(StreamNumber, GroupNumber, u64),
     Block(BlockKey),
     Touched(StreamNumber),
     Expiry(StreamNumber),
@@ -180,6 +183,9 @@ impl PartKey {
             Self::CancelledChunk(stream, group, chunk) => {
                 put_chunk(&mut key, stream, group, GROUP_CANCELLED, chunk)
             }
+            Self::MarkChunk(stream, group, chunk) => {
+                put_chunk(&mut key, stream, group, GROUP_MARKS, chunk)
+            }
             Self::CancelledRunChunk(stream, group, chunk) => {
                 put_chunk(&mut key, stream, group, GROUP_CANCELLED_RUNS, chunk)
             }
@@ -217,6 +223,7 @@ impl PartKey {
             | Self::ReasonChunk(stream, ..)
             | Self::CancelledChunk(stream, ..)
             | Self::CancelledRunChunk(stream, ..)
+            | Self::MarkChunk(stream, ..)
             | Self::Touched(stream)
             | Self::Expiry(stream)
             | Self::Watch(stream)
@@ -268,6 +275,7 @@ impl PartKey {
                     GROUP_RATE => Self::RateChunk(stream, group, number(from)?),
                     GROUP_REASONS => Self::ReasonChunk(stream, group, number(from)?),
                     GROUP_CANCELLED => Self::CancelledChunk(stream, group, number(from)?),
+                    GROUP_MARKS => Self::MarkChunk(stream, group, number(from)?),
                     GROUP_CANCELLED_RUNS => Self::CancelledRunChunk(stream, group, number(from)?),
                     _ => return Err(()),
                 }

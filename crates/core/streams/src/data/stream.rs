@@ -425,6 +425,7 @@ impl Stream {
         self.group_mut(name);
         let Some(group) = self.groups.remove(name) else { return false };
         self.keep_outcomes(group.meta.outcomes, None);
+        self.keep_outcomes(group.meta.saved_values, None);
         if group.stored {
             let prefix = part_key::group_prefix(self.number, group.number);
             self.unsaved.dropped_prefixes.push(prefix);

@@ -13,7 +13,7 @@ use crate::api::defaults::{Defaults, PrefixDefaults};
 use crate::api::delivery::{Action, Token};
 use crate::api::error::Fault;
 use crate::api::lost::LostBlocks;
-use crate::api::policy::RedriveRange;
+use crate::api::policy::{RedriveOptions, RedriveRange};
 use crate::api::restore::Piece;
 use crate::api::settings::{ShardSettings, ValueLimits};
 use crate::api::texts::Texts;
@@ -28,7 +28,7 @@ records! {
     LostBlocks { stream, first, last }
     Piece { key, number, is_last, parts }
     PrefixDefaults { prefix, retention, idle_ms }
-    RedriveRange { key, start, end, origin, add_missing }
+    RedriveRange { key, start, end, origin, options }
     Token { id, number }
 }
 
@@ -349,6 +349,20 @@ impl Encoded for Claim {
     }
 }
 
+/// One byte of flags. Before format 18 it was the boolean for ADDMISSING.
+impl Encoded for RedriveOptions {
+    fn put(&self, to: &mut impl Put) {
+        to.put_u8(u8::from(self.add_missing) | u8::from(self.afresh) << 1);
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        match from.u8()? {
+            flags @ ..4 => Ok(Self { add_missing: flags & 1 != 0, afresh: flags & 2 != 0 }),
+            _ => Err(from.damaged("unknown options of a redrive")),
+        }
+    }
+}
+
 impl Encoded for Action {
     fn put(&self, to: &mut impl Put) {
         match self {
@@ -372,6 +386,10 @@ impl Encoded for Action {
                 to.put_u8(8);
                 result.put(to);
             }
+            Action::Save(save) => {
+                to.put_u8(9);
+                save.put(to);
+            }
         }
     }
 
@@ -386,6 +404,7 @@ impl Encoded for Action {
             6 => Action::Retry { reason: from.bytes()?, delay_ms: from.option(Decoder::number)? },
             7 => Action::Release { reason: from.bytes()?, delay_ms: from.number()? },
             8 => Action::Complete(Encoded::read(from)?),
+            9 => Action::Save(Encoded::read(from)?),
             _ => return Err(from.damaged("unknown settlement")),
         };
         if matches!(form, 6 | 7) && !action.is_extended() {

@@ -7,6 +7,7 @@ use crate::api::command::{
     Receiver, ScheduleCommand, SettlementCommand, ShardCommand, Step, StreamCommand, Transaction,
 };
 use crate::api::error::Fault;
+use crate::api::jobs::JobName;
 use crate::api::policy::{Policy, PolicyPatch, ReleasedPatch};
 use crate::api::query::Query;
 use crate::api::scripting::Edition;
@@ -88,12 +89,12 @@ tagged! {
     in Settlement(SettlementCommand) {
         Ack => Ack { key, group, ids },
         AckDelete => AckDelete { key, group, ids, references },
-        Cancel => Cancel { key, group, id, reason },
         Complete => Complete { key, group, id, result },
         Extend => Extend { key, group, consumer, ids },
         FreeKeys => FreeKeys { key, group, consumer, min_idle_ms },
-        Redrive => Redrive { key, ids, add_missing },
+        Redrive => Redrive { key, ids, options },
         RedriveRange => RedriveRange(range),
+        Save => Save { key, group, consumer, id, value },
         Settle => Settle { key, group, settlements },
     }
     in Collection(CollectionCommand) {
@@ -152,6 +153,19 @@ tagged! {
             ids.put(to);
             references.iter().for_each(|references| references.put(to));
         },
+        Self::Settlement(SettlementCommand::Cancel { key, group, job, reason }) => {
+            match job {
+                JobName::Id(id) => {
+                    to.put_tagged(Tag::Cancel, &[key, group]);
+                    id.put(to);
+                }
+                JobName::Request(request) => {
+                    to.put_tagged(Tag::CancelRequest, &[key, group]);
+                    request.put(to);
+                }
+            }
+            reason.put(to);
+        },
         Self::Delivery(DeliveryCommand::Fetch(fetch)) => put_fetch(to, fetch),
         Self::Settlement(SettlementCommand::Nack(nack)) => put_nack(to, nack),
         Self::Delivery(DeliveryCommand::Read(read)) => put_tagged_read(to, read, READ_TAGS),
@@ -172,6 +186,8 @@ tagged! {
             let multi = AddMulti::new(Encoded::read(from)?);
             Self::AddMulti(multi.map_err(|_| from.damaged("appends that don't belong together"))?)
         },
+        Tag::Cancel => read_cancel(from, |from| from.id().map(JobName::Id))?,
+        Tag::CancelRequest => read_cancel(from, |from| Encoded::read(from).map(JobName::Request))?,
         Tag::ScheduleDue => read_due(from, false)?,
         Tag::CronsDue => read_due(from, true)?,
         Tag::ConfigureProducers => read_configuration(from, false)?,
@@ -291,6 +307,18 @@ fn read_released_update(from: &mut Decoder, form: ReleasedPatch) -> Result<Comma
         return Err(from.damaged("a value for an option that is kept"));
     }
     Ok(Command::Group(GroupCommand::UpdatePolicy { key, group, patch }))
+}
+
+fn read_cancel(
+    from: &mut Decoder,
+    read_job: fn(&mut Decoder) -> Result<JobName, Fault>,
+) -> Result<Command, Fault> {
+    Ok(Command::Settlement(SettlementCommand::Cancel {
+        key: from.bytes()?,
+        group: from.bytes()?,
+        job: read_job(from)?,
+        reason: from.bytes()?,
+    }))
 }
 
 fn read_due(from: &mut Decoder, has_times: bool) -> Result<Command, Fault> {

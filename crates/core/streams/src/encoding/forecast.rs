@@ -7,7 +7,7 @@ use super::encoded::{Encoded, numbered, records};
 use super::primitives::{Decoder, Put};
 
 records! {
-    Forecast { own_retention, defaults, entries_count, has_more_entries, outcomes_count, idleness }
+    Forecast { own_retention, defaults, entries_count, has_more_entries, outcomes_count, late_count, idleness }
 }
 
 numbered! {
@@ -16,7 +16,7 @@ numbered! {
         2 => Retention(retention),
         3 => Defaults(defaults),
         4 => NoDefaults(prefix),
-        5 => Policy { group, keep_outcomes_ms, protects },
+        5 => Policy { group, keep_outcomes_ms, start_within_ms, protects },
     }
     Idleness, "unknown idleness" {
         1 => Unlimited,

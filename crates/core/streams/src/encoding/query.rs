@@ -54,6 +54,7 @@ tagged! {
         Erasure(erasure),
         OrphanedResults { key, from },
         Forecast { key, assumption },
+        Job { key, group, job, seen },
         Jobs { key, group, ids },
         KeyAt { position },
         Keys { pattern },

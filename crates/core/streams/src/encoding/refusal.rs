@@ -45,6 +45,8 @@ tagged! {
         PolicyIncomplete(option),
         PriorityBesideOrder,
         ProtectBesideNoProtect,
+        DeadlineBesideNewest,
+        StillScheduled { name },
         ReadTooLarge,
         RequestIdReused { first_id, entries_count },
         ScheduledDiffers,

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use crate::api::collection::CollectionType;
-use crate::api::delivery::{Fetched, Settled};
+use crate::api::delivery::Settled;
 use crate::api::error::Fault;
 use crate::api::key::KeyType;
 use crate::api::policy::Redriven;
@@ -23,6 +23,7 @@ use super::descriptions::{
     read_summary,
 };
 use super::encoded::{Encoded, numbered, records, tagged};
+use super::jobs::{put_fetched, put_jobs, read_fetched, read_jobs, read_jobs_with_progress};
 use super::primitives::{Decoder, Put};
 use super::schedule::{
     put_scheduled_page, read_page_with_repeats, read_page_with_skips, read_scheduled_page,
@@ -100,7 +101,7 @@ tagged! {
         Ids(ids),
         Erased(erased),
         Forecast(forecast),
-        Jobs(jobs),
+        Job(job),
         Keys(keys),
         KeysAhead(page),
         Listing(listing),
@@ -127,11 +128,8 @@ tagged! {
             next.put(to);
             deleted.put(to);
         },
-        Self::Fetched { entries, ack_wait_ms, is_last } => {
-            to.put_tag(if *is_last { Tag::FetchedLast } else { Tag::Fetched });
-            entries.put(to);
-            ack_wait_ms.put(to);
-        },
+        Self::Fetched { entries, ack_wait_ms, is_last } => put_fetched(to, entries, *ack_wait_ms, *is_last),
+        Self::Jobs(jobs) => put_jobs(to, jobs),
         Self::GroupPage(page) => put_group_page(to, page),
         Self::Groups(groups) => put_groups(to, groups),
         Self::Holds(holds) => put_holds(to, holds),
@@ -169,11 +167,9 @@ tagged! {
     read(from) {
         Tag::AutoClaimedEntries => read_auto_claimed(Claimed::Entries(Encoded::read(from)?), from)?,
         Tag::AutoClaimedIds => read_auto_claimed(Claimed::Ids(Encoded::read(from)?), from)?,
-        tag @ (Tag::Fetched | Tag::FetchedLast) => Self::Fetched {
-            entries: Encoded::read(from)?,
-            ack_wait_ms: Encoded::read(from)?,
-            is_last: tag == Tag::FetchedLast,
-        },
+        tag @ (Tag::Fetched | Tag::FetchedLast | Tag::FetchedWithSaved) => read_fetched(from, tag)?,
+        Tag::Jobs => Self::Jobs(read_jobs(from)?),
+        Tag::JobsWithProgress => Self::Jobs(read_jobs_with_progress(from)?),
         Tag::GroupPage => Self::GroupPage(read_page(from, read_group_status)?),
         Tag::GroupPageWithLosses => Self::GroupPage(read_group_page_with_losses(from)?),
         Tag::Groups => Self::Groups(read_groups(from, false)?),
@@ -210,7 +206,6 @@ tagged! {
 records! {
     Delivery<E> { entry, previous }
     EntryRef { stream, id }
-    Fetched<E> { entry, number, deliveries }
     PreviousDelivery { idle_ms, deliveries }
     Redriven { done, kept, rest }
 }
@@ -225,6 +220,7 @@ numbered! {
         0 => Done,
         1 => NotYours,
         2 => Parked,
+        3 => NotSaved,
     }
 }
 

@@ -22,6 +22,7 @@ const REPLACING: u8 = 3;
 const REQUEST: u8 = 4;
 /// With NOOVERLAP, this byte precedes the byte that gives the form of the entry's name.
 const NO_OVERLAP: u8 = 5;
+const DEBOUNCING: u8 = 6;
 
 impl Encoded for Schedule {
     fn put(&self, to: &mut impl Put) {
@@ -42,6 +43,10 @@ impl Encoded for Schedule {
             Naming::Made => to.put_u8(MADE),
             Naming::Given(name) => to.put_tagged(GIVEN, &[name]),
             Naming::Replacing(name) => to.put_tagged(REPLACING, &[name]),
+            Naming::Debouncing { name, wait_ms_max } => {
+                to.put_tagged(DEBOUNCING, &[name]);
+                to.put_number(*wait_ms_max);
+            }
             Naming::Request(name) => to.put_tagged(REQUEST, &[name]),
         }
         to.put_texts(&self.fields);
@@ -64,6 +69,7 @@ impl Encoded for Schedule {
             MADE => Naming::Made,
             GIVEN => Naming::Given(from.bytes()?),
             REPLACING => Naming::Replacing(from.bytes()?),
+            DEBOUNCING => Naming::Debouncing { name: from.bytes()?, wait_ms_max: from.number()? },
             REQUEST => Naming::Request(from.bytes()?),
             _ => return Err(from.damaged("unknown form of a name")),
         };

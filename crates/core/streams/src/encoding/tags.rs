@@ -125,6 +125,8 @@ tags! {
         Erase = 245,
         BlankOpenBlocks = 246,
         ForgetReplies = 247,
+        Save = 248,
+        CancelRequest = 249,
     }
 }
 
@@ -179,6 +181,7 @@ tags! {
         Erasure = 243,
         OrphanedResults = 244,
         Forecast = 245,
+        Job = 246,
     }
 }
 
@@ -285,6 +288,9 @@ tags! {
         HoldsWithLevels = 241,
         Erased = 242,
         Forecast = 243,
+        Job = 244,
+        JobsWithProgress = 245,
+        FetchedWithSaved = 246,
     }
 }
 
@@ -351,6 +357,8 @@ tags! {
         RedriveTooLarge = 245,
         DeletionTooWide = 246,
         TooMuchWork = 247,
+        DeadlineBesideNewest = 248,
+        StillScheduled = 249,
     }
 }
 

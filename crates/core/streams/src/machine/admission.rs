@@ -142,7 +142,7 @@ impl<'a> Judge<'a> {
             && step.keys().any(|key| self.must_not_grow(key)));
     }
 
-    /// Keeps the outcomes of jobs from growing while a disk is full, or their stream must not grow.
+    /// Keeps the outcomes and saved values of jobs from growing while a disk is full, or their stream must not grow.
     fn outcomes(&mut self, step: &Command) {
         let may_end_jobs = matches!(
             step,
@@ -161,7 +161,10 @@ impl<'a> Judge<'a> {
         let lacks_room = |key: &&Bytes| self.headroom.is_disk_full || self.must_not_grow(key);
         let must_not_grow = may_end_jobs
             && self.state.rules.has(Behaviour::OutcomeRestrictions)
-            && step.keys().filter(lacks_room).any(may_keep_outcomes);
+            && step
+                .keys()
+                .filter(lacks_room)
+                .any(|key| step.saves_value() || may_keep_outcomes(key));
         self.restriction.admits_outcomes &= !must_not_grow;
     }
 
@@ -231,6 +234,7 @@ impl<'a> Judge<'a> {
             | Adds::Appends
             | Adds::Scheduled
             | Adds::Outcomes(..)
+            | Adds::Saved
             | Adds::Settled(..)
             | Adds::Released(_)
             | Adds::Upkeep(..)

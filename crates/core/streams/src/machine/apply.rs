@@ -3,7 +3,7 @@
 use crate::api::command::{Command, ReadGroup, ShardCommand, Stamp};
 use crate::api::dialect::Dialect;
 use crate::api::error::{Fault, Refusal};
-use crate::api::event::{EndedJobs, Event};
+use crate::api::event::Event;
 use crate::api::query::Query;
 use crate::api::reply::{Entry, EntryRef, Reply};
 use crate::api::restriction::Restriction;
@@ -25,8 +25,9 @@ pub struct Applied {
     pub reply: Reply<EntryRef>,
     /// The changes, in order.
     pub events: Vec<Event>,
-    /// The jobs whose waits are worth waking.
-    pub ended_jobs: Vec<EndedJobs>,
+    /// The jobs whose waits are worth waking. They are not among `events`, since those count towards the budget of a
+    /// log entry, on which the replicas of all versions must agree.
+    pub job_events: Vec<Event>,
     /// The cost of the command's copies, scripts and savepoint.
     pub cost_bytes: u64,
     /// The command's other work, in the same unit.
@@ -109,9 +110,9 @@ impl State {
     fn finish(&mut self, Done { reply, events }: Done) -> Applied {
         let cost_bytes = self.running.cost_bytes();
         let work_bytes = self.running.work_bytes(self.rules);
-        let ended_jobs = std::mem::take(&mut self.running.ended_jobs);
+        let job_events = std::mem::take(&mut self.running.job_events);
         self.running.reset(self.rules);
-        Applied { reply, events, ended_jobs, cost_bytes, work_bytes }
+        Applied { reply, events, job_events, cost_bytes, work_bytes }
     }
 
     /// For tests: panics if the groups of a stream contradict themselves. Passes over a stream whose groups

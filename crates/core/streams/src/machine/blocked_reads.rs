@@ -14,6 +14,7 @@ use crate::data::groups::rate::Allowance;
 use crate::data::groups::reader_view::ReaderView;
 use crate::shard::listed::Listed;
 use crate::shard::state::State;
+use crate::shard::view::View;
 
 /// What a stream has for the blocked readers of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +50,7 @@ impl Deliverable {
 
 impl State {
     /// Whether a blocked read would now deliver an entry or be refused. Queries other than
-    /// [`Query::Read`], [`Query::WouldDeliver`] and [`Query::Jobs`] never block. A group read of an evicted stream
+    /// [`Query::Read`], [`Query::WouldDeliver`] and those for jobs by id never block. A group read of an evicted stream
     /// counts as ready. A wait for jobs is ready only if it would certainly end.
     pub fn is_ready(&self, query: &Query) -> bool {
         self.is_ready_at(self.clock, query)
@@ -70,18 +71,10 @@ impl State {
             Query::WouldDeliver(read) => {
                 self.names_evicted(read) || would_deliver(view, read) != Ok(false)
             }
-            Query::Jobs { key, group, ids } => match view.listed(key) {
-                Some(Listed::Loaded(key)) if let Some(stream) = key.stream() => {
-                    let now_ms = self.clock.max(stamp).now_ms;
-                    let group = stream.groups.get(group).filter(|it| it.meta.outcomes.is_some());
-                    group.is_none_or(|it| {
-                        ids.iter().any(|id| stream.has_left(it, self.rules, now_ms, *id))
-                    })
-                }
-                Some(Listed::Evicted(_)) => false,
-                Some(Listed::Loaded(_)) | None => true,
-            },
-            _ => true,
+            _ => query.named_jobs().is_none_or(|(key, group, ids)| {
+                let seen = if let Query::Job { seen, .. } = query { *seen } else { None };
+                ids.iter().any(|id| is_wait_over(view, key, group, *id, seen))
+            }),
         }
     }
 
@@ -170,5 +163,22 @@ impl State {
             suspects: suspects.min(count),
             more_ms: grows_ms,
         })
+    }
+}
+
+/// Whether a job has certainly ended, can get no outcome, or has another version than `seen`.
+fn is_wait_over(view: View<'_>, key: &[u8], group: &[u8], id: EntryId, seen: Option<u64>) -> bool {
+    match view.listed(key) {
+        Some(Listed::Loaded(key)) if let Some(stream) = key.stream() => {
+            let group = stream.groups.get(group).filter(|it| it.meta.outcomes.is_some());
+            group.is_none_or(|group| {
+                stream.has_left(group, view.rules(), view.now_ms(), id)
+                    || seen.is_some_and(|seen| {
+                        seen != group.version_of_open(view.rules(), view.now_ms(), id)
+                    })
+            })
+        }
+        Some(Listed::Evicted(_)) => false,
+        Some(Listed::Loaded(_)) | None => true,
     }
 }

@@ -159,7 +159,8 @@ fn steps_of_trim(stream: &Stream, trim: &Trim) -> usize {
 }
 
 fn steps_of_looking_ahead(stream: &Stream, read: &ReadGroup) -> usize {
-    let Some(group) = stream.groups.get(&read.group).filter(|it| it.is_fair() && it.may_block())
+    let Some(group) =
+        stream.groups.get(&read.group).filter(|it| it.looks_ahead() && it.may_block())
     else {
         return 0;
     };

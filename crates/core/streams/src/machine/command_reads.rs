@@ -13,17 +13,20 @@ use crate::api::command::{
 };
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
+use crate::api::jobs::JobName;
 use crate::api::limits::{
-    AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
+    AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, LATE_JOBS_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
 };
 use crate::api::scripting::KeyScope;
 use crate::commands::cancel::LetterSearch;
 use crate::commands::delivery_preview::{history, scans_max};
+use crate::commands::job_names::Named;
 use crate::commands::letter_metadata::DeadLetterMetadata;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::groups::group::{Group, GroupNumber};
 use crate::data::groups::group_index::Criterion;
+use crate::data::groups::late_jobs::LateIds;
 use crate::data::groups::reader_view::ReaderView;
 use crate::data::reading::budget::ReadBudget;
 use crate::data::reading::range::{RangeRead, entries_max};
@@ -133,9 +136,9 @@ impl FetchForecast<'_> {
                 let ids = |dead: &Stream| range.ids(dead, blocks, &mut ReadBudget::unbounded());
                 self.add_redriven(ahead, &it.key, |dead| ids(dead).unwrap_or_default());
             }
-            (Reads::Cancelled(group, id), _) => {
+            (Reads::Cancelled(group, job), _) => {
                 let stream = command.keys().next().and_then(|key| ahead.state.loaded(key));
-                stream.into_iter().for_each(|it| self.add_cancelled(ahead, it, group, id));
+                stream.into_iter().for_each(|it| self.add_cancelled(ahead, it, group, job));
             }
             (Reads::Nothing | Reads::Unknown, _) | (_, None) => {}
             (Reads::Entries(ids), Some(stream)) => self.add_entries(stream, ids.iter().copied()),
@@ -154,7 +157,10 @@ impl FetchForecast<'_> {
             }
             (Reads::Due { group, ids }, Some(stream)) => {
                 self.add_entries(stream, ids.iter().copied());
-                stream.groups.get(group).into_iter().for_each(|it| self.add_unknown(stream, it));
+                if let Some(group) = stream.groups.get(group) {
+                    self.add_unknown(stream, group);
+                    self.add_late(stream, group, ahead.now_ms(), LATE_JOBS_MAX as u64);
+                }
             }
             // Few of these become dead letters.
             (Reads::Released(_) | Reads::Settled(_), _) if !is_damaged => {}
@@ -163,10 +169,11 @@ impl FetchForecast<'_> {
                 let unacknowledged = settlements.iter().filter(|(_, it)| it.result().is_none());
                 self.add_entries(stream, unacknowledged.map(|(token, _)| token.id));
             }
-            (Reads::Position(group), Some(stream)) => self.add_entries(
-                stream,
-                stream.groups.get(group).map(|it| it.meta.last_id).into_iter(),
-            ),
+            (Reads::Position { group, start_within_ms }, Some(stream)) => {
+                let position = stream.groups.get(group).map(|it| it.meta.last_id);
+                let last_late = LateIds::at(ahead.now_ms(), start_within_ms).map(|it| it.last());
+                self.add_entries(stream, position.into_iter().chain(last_late));
+            }
             (Reads::Seek(group, id), Some(stream)) => self.add_seek(stream, group, Some(*id)),
             (Reads::AllBlocks, Some(stream)) => {
                 if stream.blocks_bytes() <= COPY_BYTES_MAX {
@@ -209,8 +216,10 @@ impl FetchForecast<'_> {
         ahead: &ForecastContext<'_>,
         stream: &Stream,
         name: &[u8],
-        id: EntryId,
+        job: &JobName,
     ) {
+        let named = ahead.state.at(ahead.now_ms()).find_named(self.blocks, stream, job);
+        let Ok(Named::Entry(id)) = named else { return };
         self.add_entries(stream, [id].into_iter());
         let Some(group) = stream.groups.get(name) else { return };
         self.add_outcome(stream, group, id);
@@ -366,7 +375,8 @@ impl FetchForecast<'_> {
                 ReaderView::new(stream, group, ahead.state.rules, ahead.now_ms()).of(read);
             self.add_entries(stream, reader_view.pending().take(examined).map(|(id, _)| id));
             let mut scanned = group.room(ahead.state.rules, ahead.now_ms(), count);
-            // The read also passes over the cancelled jobs ahead of the group.
+            // The read also passes over the late and the cancelled jobs ahead of the group.
+            self.add_late(stream, group, ahead.now_ms(), ORDER_SCAN_MAX);
             scanned += group.cancelled_ahead_count().min(ORDER_SCAN_MAX);
             if group.is_ordered() {
                 self.add_blocked(
@@ -375,7 +385,7 @@ impl FetchForecast<'_> {
                     group.allowance(ahead.now_ms(), count).count,
                     is_damaged,
                 );
-                scanned += if is_damaged || group.is_fair() { ORDER_SCAN_MAX } else { 0 };
+                scanned += if is_damaged || group.looks_ahead() { ORDER_SCAN_MAX } else { 0 };
             }
             if let Some(range) = RangeRead::after(group.meta.last_id, 0, read.streams.len())
                 && stream.stored_section(range.start).is_some()
@@ -400,6 +410,13 @@ impl FetchForecast<'_> {
         }
         self.add_entries(stream, order.upcoming().take(count as usize));
         self.add_unknown(stream, group);
+    }
+
+    /// Adds up to `count` late entries ahead of a group.
+    fn add_late(&mut self, stream: &Stream, group: &Group, now_ms: u64, count: u64) {
+        if let Some((first, late)) = group.meta.last_id.next().zip(group.late_ids(now_ms, None)) {
+            self.add_range(stream, RangeRead::range(first, late.last(), false, count));
+        }
     }
 
     /// Adds the entries whose ordering keys the group does not know yet, at most `ORDER_SCAN_MAX`.

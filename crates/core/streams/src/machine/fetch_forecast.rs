@@ -217,7 +217,7 @@ impl<'a> FetchForecast<'a> {
         }
     }
 
-    /// Adds the blocks of the jobs that lie ahead of the group, and the outcomes of the others.
+    /// Adds the blocks of the jobs that lie ahead of the group, and the outcomes or saved values of the others.
     fn add_jobs(&mut self, stream: &Stream, name: &[u8], ids: &[EntryId]) {
         let Some(group) = stream.groups.get(name) else { return };
         let mut texts_bytes = 0;
@@ -230,9 +230,10 @@ impl<'a> FetchForecast<'a> {
         }
     }
 
-    /// Adds the page with the outcome of a job, and once that is at hand, its long text. Returns the size of that text.
+    /// Adds the page with the outcome or the saved value of a job, and once that is at hand, its long text. Returns the size of that text.
     pub(super) fn add_outcome(&mut self, stream: &Stream, group: &Group, id: EntryId) -> usize {
-        let Some((timetable, list)) = stream.timetable.as_ref().zip(group.meta.outcomes) else {
+        let list = group.last_save(id).and(group.meta.saved_values).or(group.meta.outcomes);
+        let Some((timetable, list)) = stream.timetable.as_ref().zip(list) else {
             return 0;
         };
         let page = timetable.outcomes.page_of(list, id);

@@ -37,6 +37,7 @@ impl State {
             Adds::Nothing
             | Adds::Appends
             | Adds::Outcomes(..)
+            | Adds::Saved
             | Adds::Settled(..)
             | Adds::Upkeep(..)
             | Adds::Pages(_)
@@ -135,6 +136,7 @@ fn decoded_bytes(name: &[u8], value: &[u8]) -> u64 {
         Some(
             PartKey::FingerprintChunk(..) | PartKey::KeyChunk(..) | PartKey::CancelledChunk(..),
         ) => count * ITEM_BYTES / 4,
+        Some(PartKey::MarkChunk(..)) => count * ITEM_BYTES / 2,
         // Each key in the line has a queue.
         Some(PartKey::TurnChunk(..)) => count * (OWN_QUEUE_BYTES - SHARED_QUEUE_BYTES),
         Some(PartKey::Group(..)) => KEY_BYTES,

@@ -12,9 +12,9 @@ use crate::api::command::costs::Adds;
 use crate::api::command::{Command, DeliveryCommand, Nack, NackMode};
 use crate::api::delivery::Action;
 use crate::api::limits::{
-    CLAIM_DELETED_MAX, GROUP_REASONS_BYTES_MAX, LETTERS_BYTES_MAX, ORDER_SCAN_MAX, PAGE_BLOCKS,
-    REASON_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX, SCHEDULED_STEP_BYTES, SCHEDULED_STEP_ENTRIES_MAX,
-    UPKEEP_ENTRIES_MAX,
+    CLAIM_DELETED_MAX, GROUP_REASONS_BYTES_MAX, LATE_JOBS_MAX, LETTERS_BYTES_MAX, ORDER_SCAN_MAX,
+    PAGE_BLOCKS, REASON_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX, SCHEDULED_STEP_BYTES,
+    SCHEDULED_STEP_ENTRIES_MAX, UPKEEP_ENTRIES_MAX,
 };
 use crate::api::string::StringCommand;
 use crate::data::blocks::section::Section;
@@ -63,24 +63,30 @@ impl State {
                 queue(group)?.outcomes_bytes(count as u64)? + carried_bytes()
             }
             Adds::Cancelled { group, .. } => queue(group)?.outcomes_bytes(1)? + carried_bytes(),
+            Adds::Saved => pages_bytes(stream()?, 2) + carried_bytes(),
             Adds::Settled(group, settlements) => {
                 let queue = queue(group)?;
                 let gives_up = |action: &Action| match action {
                     Action::DeadLetter { .. } => true,
                     Action::Retry { .. } => queue.has_last_deliveries(),
-                    Action::Ack | Action::Complete(_) | Action::Release { .. } | Action::Extend => {
-                        false
-                    }
+                    Action::Ack
+                    | Action::Complete(_)
+                    | Action::Release { .. }
+                    | Action::Extend
+                    | Action::Save(_) => false,
                 };
                 let letters_count = settlements.iter().filter(|(_, it)| gives_up(it)).count();
-                let outcomes_bytes = queue.outcomes_bytes(settlements.len() as u64).unwrap_or(0);
-                queue.given_up_bytes(letters_count as u64) + outcomes_bytes + carried_bytes()
+                let count = settlements.len() as u64;
+                let outcomes_bytes = queue.outcomes_bytes(count).unwrap_or(0);
+                let saved_bytes =
+                    if command.saves_value() { queue.records_bytes(count) } else { 0 };
+                queue.given_up_bytes(letters_count as u64)
+                    + outcomes_bytes
+                    + saved_bytes
+                    + carried_bytes()
             }
             Adds::Released(nack) => queue(&nack.group)?.releasing_bytes(nack),
-            Adds::Upkeep(group, count) => {
-                let queue = queue(group)?;
-                queue.given_up_bytes(count as u64) + queue.keys_bytes(UPKEEP_ENTRIES_MAX as u64)
-            }
+            Adds::Upkeep(group, count) => queue(group)?.upkeep_bytes(count as u64),
             Adds::Delivered(command) => self.delivering_bytes(command)?,
             Adds::Moves(count) => count as u64 * LISTED_BYTES,
             Adds::Removal(command) => command.items(self) as u64 * LISTED_BYTES,
@@ -132,6 +138,15 @@ struct Queue<'a> {
 }
 
 impl Queue<'_> {
+    /// For a step of upkeep that gives up at most `count` jobs.
+    fn upkeep_bytes(&self, count: u64) -> u64 {
+        let stale_count = self.group.stale_values().take(UPKEEP_ENTRIES_MAX).count() as u64;
+        self.given_up_bytes(count)
+            + self.keys_bytes(UPKEEP_ENTRIES_MAX as u64)
+            + self.self_ending_bytes(LATE_JOBS_MAX as u64)
+            + if stale_count > 0 { self.records_bytes(stale_count) } else { 0 }
+    }
+
     fn has_last_deliveries(&self) -> bool {
         self.group.deadlines(self.state.rules).is_some_and(Deadlines::has_last_deliveries)
     }
@@ -146,6 +161,17 @@ impl Queue<'_> {
         moved_count.min(self.group.pending.len() as u64) * LISTED_BYTES
             + letters_bytes
             + self.keys_bytes(ORDER_SCAN_MAX)
+            + self.self_ending_bytes(count.max(ORDER_SCAN_MAX))
+    }
+
+    /// The outcomes of up to `count` jobs that are late or replaced.
+    fn self_ending_bytes(&self, count: u64) -> u64 {
+        let waiting_count = || {
+            self.stream.lag(self.group).unwrap_or(self.stream.meta.length)
+                + self.group.blocked_count()
+        };
+        let ends_jobs = self.group.start_within_ms().is_some() || self.group.has_newest_wins();
+        ends_jobs.then(|| self.outcomes_bytes(count.min(waiting_count()))).flatten().unwrap_or(0)
     }
 
     /// The dead letters and the reasons of XNACK.
@@ -175,7 +201,12 @@ impl Queue<'_> {
 
     /// `None` if the group keeps no outcomes.
     fn outcomes_bytes(&self, count: u64) -> Option<u64> {
-        self.group.meta.outcomes.map(|_| count * ITEM_BYTES + pages_bytes(self.stream, count))
+        self.group.meta.outcomes.map(|_| self.records_bytes(count))
+    }
+
+    /// A change of `count` outcomes or saved values.
+    fn records_bytes(&self, count: u64) -> u64 {
+        count * ITEM_BYTES + pages_bytes(self.stream, count)
     }
 }
 

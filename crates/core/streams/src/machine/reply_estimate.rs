@@ -10,6 +10,7 @@ use crate::api::command::costs::Returns;
 use crate::api::command::{
     AutoClaim, CollectionCommand, Command, DeliveryCommand, ReadFrom, ReadGroup, Step,
 };
+use crate::api::limits::SAVED_BYTES_MAX;
 use crate::api::limits::{READ_BYTES_MAX, UNRESERVED_BYTES_MAX};
 use crate::api::query::Query;
 use crate::api::query::reads::QueryReads;
@@ -167,7 +168,10 @@ impl State {
         ReplySize::About(match command.costs().returns {
             Returns::Delivered(DeliveryCommand::Read(read)) => self.delivered_bytes(read),
             Returns::Delivered(DeliveryCommand::Fetch(fetch)) => {
+                let group = self.loaded(&fetch.key).and_then(|it| it.groups.get(&fetch.group));
+                let saved_count = group.map_or(0, |it| it.saved_count().min(fetch.entries_max));
                 self.delivered_bytes(&fetch.as_read())
+                    + (saved_count * SAVED_BYTES_MAX as u64).min(fetch.bytes_max / 2)
             }
             Returns::Delivered(DeliveryCommand::Claim(claim)) => {
                 let of_id = |id: &EntryId| {

@@ -44,6 +44,7 @@ pub(super) fn resolve(
         Reply::Crons(crons) => Reply::Crons(crons),
         Reply::Reasons(list) => Reply::Reasons(list),
         Reply::Jobs(jobs) => Reply::Jobs(jobs),
+        Reply::Job(job) => Reply::Job(job),
         Reply::Erased(erased) => Reply::Erased(erased),
         Reply::Forecast(forecast) => Reply::Forecast(forecast),
         Reply::Holds(holds) => Reply::Holds(holds),
@@ -106,8 +107,8 @@ fn fetched(
     finder: &mut Finder<'_>,
     entries: Vec<Fetched<EntryRef>>,
 ) -> Result<Vec<Fetched<Entry>>, Fault> {
-    let one = |Fetched { entry, number, deliveries }| {
-        Ok(Fetched { entry: finder.entry(entry)?, number, deliveries })
+    let one = |Fetched { entry, number, deliveries, saved }| {
+        Ok(Fetched { entry: finder.entry(entry)?, number, deliveries, saved })
     };
     each(entries, one)
 }

@@ -110,6 +110,7 @@ impl State {
             | Adds::DueEntries
             | Adds::Redriven(_)
             | Adds::Outcomes(..)
+            | Adds::Saved
             | Adds::Settled(..)
             | Adds::Released(_)
             | Adds::Upkeep(..)

@@ -184,6 +184,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::Crons(_)
         | Reply::Reasons(_)
         | Reply::Jobs(_)
+        | Reply::Job(_)
         | Reply::Erased(_)
         | Reply::Forecast(_)
         | Reply::KeysAhead(_)

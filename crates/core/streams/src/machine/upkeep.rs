@@ -1,5 +1,5 @@
 //! What falls due without a command of a client: entries that groups with a policy give up or have
-//! lost, what retention removes, and expired outcomes. The shard's leader searches for it and proposes it, so that
+//! lost, late jobs, what retention removes, and expired outcomes. The shard's leader searches for it and proposes it, so that
 //! every replica does it at the same place in the log.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,8 @@ use crate::api::command::{Command, GroupCommand, Stamp, StreamCommand};
 use crate::api::controls::ObstacleKind;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
-use crate::api::limits::UPKEEP_ENTRIES_MAX;
+use crate::api::jobs::NewDeadline;
+use crate::api::limits::{LATE_JOBS_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::{Fate, Retention};
 use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
@@ -102,6 +103,13 @@ pub struct PartlySearched {
 }
 
 impl State {
+    /// The groups that have got a new STARTWITHIN since the last call.
+    pub fn take_new_deadlines(&mut self) -> Vec<NewDeadline> {
+        let mut taken = Vec::new();
+        self.count(|it| taken = std::mem::take(&mut it.new_deadlines));
+        taken
+    }
+
     /// Whether any stream has a retention or a group with a policy.
     pub fn has_upkeep(&self) -> bool {
         !self.loaded_with_upkeep().is_empty() || self.has_resting()
@@ -236,18 +244,26 @@ impl Search<'_> {
     }
 
     /// Proposes upkeep for a group if it has entries to give up, entries of deleted consumers, unknown ordering
-    /// keys, a cancelled job that has timed out, or a pause that is over.
+    /// keys, late jobs, stale values, a cancelled job that has timed out, or a pause that is over.
     fn find_given_up(&mut self, stream: &Stream, name: &Bytes, group: &Group) -> Result<(), Fault> {
         let ids = self.given_up_in(stream, group)?;
-        if group.has_unknown_keys() && !self.was_just_stopped(group) {
+        let late = group.late_ids(self.view.now_ms(), self.view.ahead_ms());
+        if late.map_or(Ok(false), |late| stream.has_late_jobs(self.blocks, group, &late))? {
+            let unread_count = stream.lag(group).unwrap_or(stream.meta.length);
+            self.work += (unread_count + group.blocked_count()).min(LATE_JOBS_MAX as u64) as usize;
+        } else if group.has_unknown_keys() && !self.was_just_stopped(group) {
             self.work += UPKEEP_ENTRIES_MAX;
         } else if !group.meta.leaving.is_empty()
             || group.timed_out_runs(self.view.rules(), self.view.now_ms()).next().is_some()
         {
             self.work += GIVEN_UP_MAX;
-        } else if ids.is_empty() && !group.is_pause_over(self.view.now_ms()) {
+        } else if ids.is_empty()
+            && !group.is_pause_over(self.view.now_ms())
+            && !group.has_stale_values()
+        {
             return Ok(());
         }
+        self.work += group.stale_values().take(UPKEEP_ENTRIES_MAX).count();
         self.propose(stream, name, ids);
         Ok(())
     }

@@ -83,7 +83,10 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
         Query::Reasons { key, group, start, end } => {
             pending::reasons(view, key, group, *start, *end)?
         }
-        Query::Jobs { key, group, ids } => jobs::states(view, blocks, key, group, ids)?,
+        Query::Jobs { key, group, ids } => {
+            Reply::Jobs(jobs::states(view, blocks, key, group, ids)?)
+        }
+        Query::Job { key, group, job, .. } => jobs::named(view, blocks, key, group, job)?,
         Query::Tokens { key, group, tokens } => jobs::tokens(view, key, group, tokens)?,
         Query::Erasure(step) => erasure::preview(view, blocks, step)?,
         Query::OrphanedResults { key, from } => erasure::orphaned_results(view, blocks, key, from)?,

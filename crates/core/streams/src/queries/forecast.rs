@@ -13,6 +13,7 @@ use crate::api::policy::Retention;
 use crate::api::reply::Reply;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::Group;
+use crate::data::groups::late_jobs::LateIds;
 use crate::data::reading::range::RangeRead;
 use crate::data::retention::StepLimit;
 use crate::data::stream::Stream;
@@ -45,7 +46,7 @@ pub(super) fn of<E>(
         Assumption::NoDefaults(prefix) => {
             defaults = Cow::Owned(defaults.changed(prefix, None, now_ms))
         }
-        Assumption::Policy { group: name, keep_outcomes_ms, protects } => {
+        Assumption::Policy { group: name, keep_outcomes_ms, start_within_ms, protects } => {
             let group = stream
                 .groups
                 .get(name)
@@ -53,6 +54,9 @@ pub(super) fn of<E>(
             unprotected = (!protects).then_some(group);
             forecast.outcomes_count =
                 stream.count_expiring_outcomes(blocks, group, *keep_outcomes_ms, now_ms)?;
+            if let Some(late) = LateIds::at(now_ms, *start_within_ms) {
+                forecast.late_count = stream.count_late(blocks, group, &late)?;
+            }
         }
     }
     let subject = Subject { view, blocks, stream };

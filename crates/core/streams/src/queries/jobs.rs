@@ -7,14 +7,16 @@ use bytes::Bytes;
 
 use super::pending::find;
 use crate::api::delivery::{Settled, Token};
-use crate::api::error::Refusal;
-use crate::api::jobs::{JobState, JobStates, WaitsFor, is_worker_gone};
+use crate::api::error::{Refusal, Stop};
+use crate::api::jobs::{Job, JobName, JobState, JobStates, Progress, WaitsFor, is_worker_gone};
 use crate::api::limits::{EXAMINED_CONSUMERS_MAX, JOB_STATES_BYTES};
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
 use crate::commands::context::Outcome;
+use crate::commands::job_names::Named;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::{Consumer, Group};
+use crate::data::groups::job_state::version_of;
 use crate::data::reading::budget::BlockBudget;
 use crate::shard::view::View;
 
@@ -25,12 +27,13 @@ pub(super) fn states(
     key: &Bytes,
     name: &Bytes,
     ids: &[EntryId],
-) -> Outcome {
+) -> Result<JobStates, Stop> {
     let group = find(view, key, name)?;
     let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
     let mut budget = BlockBudget::default();
     let mut texts_bytes = 0;
-    let mut states = Vec::new();
+    let mut jobs =
+        JobStates { keeps_outcomes: group.meta.outcomes.is_some(), ..JobStates::default() };
     let lacks_worker =
         LazyCell::new(|| view.rules().has(Behaviour::DetailedStates) && lacks_worker(view, group));
     for &id in ids {
@@ -46,9 +49,45 @@ pub(super) fn states(
             state => state,
         };
         texts_bytes += state.text_bytes();
-        states.push(state);
+        if view.rules().has(Behaviour::MarkedJobs) {
+            let progress = stream.progress(blocks, group, id, &state)?;
+            texts_bytes += progress.saved_bytes();
+            jobs.progress.push(progress);
+        }
+        jobs.states.push(state);
     }
-    Ok(Reply::Jobs(JobStates { states, keeps_outcomes: group.meta.outcomes.is_some() }))
+    Ok(jobs)
+}
+
+pub(super) fn named(
+    view: View<'_>,
+    blocks: &dyn Blocks,
+    key: &Bytes,
+    name: &Bytes,
+    job: &JobName,
+) -> Outcome {
+    let keeps_outcomes = find(view, key, name)?.meta.outcomes.is_some();
+    let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
+    let unknown =
+        Job { id: None, state: JobState::Unknown, keeps_outcomes, progress: Progress::default() };
+    let job = match view.find_named(blocks, stream, job)? {
+        Named::Entry(id) => {
+            states(view, blocks, key, name, &[id])?.into_jobs([id]).next().unwrap_or(unknown)
+        }
+        Named::Scheduled(record) => {
+            let due_ms = record.position.ms;
+            let name = Bytes::copy_from_slice(&record.name());
+            let state =
+                JobState::Scheduled { name, due_in_ms: due_ms.saturating_sub(view.now_ms()) };
+            Job {
+                state,
+                progress: Progress { version: Some(version_of([due_ms])), saved: None },
+                ..unknown
+            }
+        }
+        Named::Nothing => unknown,
+    };
+    Ok(Reply::Job(job.into()))
 }
 
 /// Whether all consumers of a group are gone.

@@ -36,7 +36,7 @@ pub(super) fn page<E>(
             repeat: record.repeat.clone(),
             skipped_count: match record.guard {
                 Guard::NoOverlap { skipped_count, .. } => Some(skipped_count),
-                Guard::None | Guard::Request => None,
+                Guard::None | Guard::Request | Guard::Debounce { .. } => None,
             },
         });
     }

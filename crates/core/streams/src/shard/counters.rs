@@ -1,6 +1,7 @@
 //! Figures for metrics and the log.
 
 use crate::api::activity::Activity;
+use crate::api::jobs::NewDeadline;
 use crate::api::schedule::ExpiredScheduled;
 
 /// What has happened on one replica since it loaded its state.
@@ -18,4 +19,6 @@ pub struct Counters {
     pub cross_slot_uses: u64,
     /// The entries that EVERY and CRON have appended.
     pub repeated_count: u64,
+    /// The deadlines that the log has yet to name: see [`State::take_new_deadlines`](crate::State::take_new_deadlines).
+    pub(crate) new_deadlines: Vec<NewDeadline>,
 }

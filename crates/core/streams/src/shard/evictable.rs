@@ -117,6 +117,7 @@ pub(crate) fn is_evictable(key: &Key, rules: Rules) -> bool {
         group.pending.len()
             + group.consumers.len()
             + group.cancelled_count()
+            + group.marks_count()
             + group.delivery_times_count() as usize
     });
     let items = ids_with_texts + in_groups.sum::<usize>();

@@ -19,8 +19,10 @@ impl Stream {
     /// A stream with deadlines never rests. The log entry that reports an outage postpones all deadlines, and would
     /// have to load all such streams at once.
     pub(super) fn may_rest(&self, rules: Rules) -> bool {
-        let waits_for_rate = |group: &Group| {
-            group.delivery_times_count() > 0 && group.meta.last_id < self.last_live_id()
+        let needs_visits = |group: &Group| {
+            let times_its_jobs =
+                group.delivery_times_count() > 0 || group.start_within_ms().is_some();
+            group.is_busy() || times_its_jobs && group.meta.last_id < self.last_live_id()
         };
         let is_retained = || {
             matches!(
@@ -28,9 +30,8 @@ impl Stream {
                 Ok(None)
             )
         };
-        self.least(Criterion::Busy).is_none()
-            && self.least(Criterion::Blocking).is_none()
-            && !self.groups.values().any(waits_for_rate)
+        self.least(Criterion::Blocking).is_none()
+            && !self.groups.values().any(needs_visits)
             && is_retained()
     }
 

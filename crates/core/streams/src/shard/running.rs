@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::savepoint::Savepoint;
-use crate::api::event::EndedJobs;
+use crate::api::event::Event;
 use crate::api::id::{PageNumber, StreamNumber};
 use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
 use crate::api::restriction::Restriction;
@@ -35,8 +35,8 @@ pub(crate) struct RunningCommand {
     /// The level to which the command may raise `charges`. It matters only where it exceeds
     /// the ordinary limits.
     pub(crate) charges_granted: Charges,
-    /// The jobs that the command has ended in groups that keep outcomes. Undoing the command leaves them here.
-    pub(crate) ended_jobs: Vec<EndedJobs>,
+    /// The jobs that the command has ended or changed in groups that keep outcomes. Undoing the command leaves them here.
+    pub(crate) job_events: Vec<Event>,
     /// The data needed to undo the command's changes. Present only during a large transaction
     /// or script.
     pub(crate) savepoint: Option<Box<Savepoint>>,
@@ -55,6 +55,11 @@ impl RunningCommand {
     /// Whether the leader's restriction lets groups read the keys of all their unfinished jobs.
     pub(crate) fn may_look_ahead(&self) -> bool {
         self.restriction.as_ref().is_none_or(|it| it.admits_look_ahead)
+    }
+
+    /// Whether the leader's restriction lets outcomes and saved values grow.
+    pub(crate) fn may_add_outcomes(&self) -> bool {
+        self.restriction.as_ref().is_none_or(|it| it.admits_outcomes)
     }
 
     /// The cost of the command's copies, scripts and savepoint.

@@ -60,7 +60,10 @@ impl Key {
                 + group.blocked_count()
                 + group.reasons_count()
                 + group.delivery_times_count() / TIMES_PER_ITEM
-                + (group.pending.len() + group.consumers.len() + group.cancelled_count()) as u64
+                + (group.pending.len()
+                    + group.consumers.len()
+                    + group.cancelled_count()
+                    + group.marks_count()) as u64
         });
         let scheduled =
             stream.timetable.as_ref().map_or(0, |it| it.entries.len() + it.outcomes.count());

@@ -192,6 +192,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_reopened.txt", samples::rules_18::state());
     check_checkpoint("checkpoint_archivable.txt", samples::rules_18::state_with_long_result());
     check_checkpoint("checkpoint_blanks.txt", samples::rules_18::state_with_blanks());
+    check_checkpoint("checkpoint_saved.txt", samples::rules_18::state_with_saved_values());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

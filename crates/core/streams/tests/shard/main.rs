@@ -15,6 +15,7 @@ mod defaults;
 mod encodings;
 mod eviction;
 mod increments;
+mod job_lives;
 mod jobs;
 mod joined_appends;
 mod long_ranges;

@@ -1,4 +1,4 @@
-//! Random use of a group with controls, quotas, pauses, priorities, outcomes and cancelled jobs, beside a plain model. Two replicas
+//! Random use of a group with controls, quotas, pauses, priorities, outcomes, saved values and cancelled jobs, beside a plain model. Two replicas
 //! take part, of which one is saved, evicted and loaded. Both go through backups.
 
 mod model;
@@ -8,6 +8,7 @@ use std::fmt::Display;
 
 use base::{Entropy, EntryId, SeededEntropy};
 use streams::command::{Command, KeyCommand, Stamp};
+use streams::delivery::Settled;
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Claimed, Entry, Reply};
@@ -122,7 +123,7 @@ impl Test {
 
     fn step(&mut self) {
         self.now_ms += 1;
-        match self.random.below(118) {
+        match self.random.below(126) {
             0..30 => self.add(),
             30..52 => self.read(),
             52..68 => self.acknowledge(),
@@ -141,9 +142,10 @@ impl Test {
             104 => self.restore(),
             105 => self.idle(),
             106..111 => self.use_plain_group(),
+            111..119 => self.save(),
             _ => self.cancel(),
         }
-        self.model.end_step();
+        self.model.end_step(self.now_ms);
         self.compare();
         if self.rules >= Rules::V17 {
             self.compare_states();
@@ -246,6 +248,20 @@ impl Test {
         self.upkeep();
         let Reply::Jobs(found) = self.run(&format!("xcancel s g {id}")) else { panic!() };
         assert_eq!(found.states[0].name(), self.model.cancel(id, self.now_ms));
+    }
+
+    fn save(&mut self) {
+        let Some(id) = self.any(self.model.pending.keys()).filter(|_| self.rules >= Rules::V18)
+        else {
+            return;
+        };
+        let is_held = self.model.pending[&id].due_ms.is_none();
+        let result = if is_held { Settled::Done } else { Settled::NotYours };
+        assert_eq!(
+            self.run(&format!("xsave s g ann {id} {}", self.now_ms)),
+            Reply::Settled(vec![result])
+        );
+        self.model.saved.extend(is_held.then_some((id, self.now_ms)));
     }
 
     fn acknowledge(&mut self) {
@@ -403,6 +419,13 @@ impl Test {
         let ids = Vec::from_iter(self.model.levels.keys().map(|ms| EntryId::new(*ms, 0)));
         let query = Query::Jobs { key: "s".into(), group: "g".into(), ids };
         let Reply::Jobs(found) = self.replicas[0].answer(self.stamp(), &query) else { panic!() };
+        for (id, progress) in self.model.levels.keys().zip(found.progress) {
+            assert_eq!(
+                progress.saved,
+                self.model.saved.get(id).map(|it| it.to_string().into()),
+                "job {id}"
+            );
+        }
         for (id, state) in self.model.levels.keys().zip(found.states) {
             assert_eq!(state.name(), self.model.state(*id, self.now_ms), "job {id}");
             // A wait that is woken in vain would be woken again and again.

@@ -236,8 +236,13 @@ fn each_delivery_acknowledgement_and_dead_letter_is_counted_once() {
     ] {
         state.apply(&streams::NoBlocks, Stamp { now_ms }, &command(line)).unwrap();
     }
-    let counted =
-        streams::Activity { deliveries: 3, redeliveries: 1, acknowledgements: 1, dead_letters: 1 };
+    let counted = streams::Activity {
+        deliveries: 3,
+        redeliveries: 1,
+        acknowledgements: 1,
+        dead_letters: 1,
+        ..Default::default()
+    };
     assert_eq!(
         (state.counters().activity, state.activity_of(b"s", b"g")),
         (counted, Some(counted))

@@ -512,7 +512,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(rules_15::replies());
     replies.extend(rules_16::replies());
     replies.extend(rules_17::replies());
-    replies.extend(rules_18::replies());
+    replies.extend(rules_18::replies(entries));
     replies
 }
 

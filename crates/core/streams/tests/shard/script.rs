@@ -153,7 +153,7 @@ impl Words {
             }),
             "erase" | "orphans" | "blank" | "forgetreplies" => self.erasure(&name),
             "forecast" => self.forecast(),
-            "xstate" | "xtokens" => Request::Query(self.job_query(&name)),
+            "xstate" | "xjob" | "xtokens" => Request::Query(self.job_query(&name)),
             "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
         }
@@ -199,17 +199,13 @@ impl Words {
                 Command::Schedule(ScheduleCommand::Due { key, times: vec![self.cron_time()] })
             }
             "xaddall" => self.add_all(key),
-            "xcancel" | "xcomplete" => self.job_command(name, key),
+            "xcancel" | "xcomplete" | "xsave" => self.job_command(name, key),
             "freekeys" => self.free_keys(key),
             "xextend" => self.extend(key),
             "xretain" => self.retention(key),
             "xredrive" => {
-                let add_missing = self.take("addmissing");
-                Command::Settlement(SettlementCommand::Redrive {
-                    key,
-                    ids: self.ids(),
-                    add_missing,
-                })
+                let options = self.redrive_options();
+                Command::Settlement(SettlementCommand::Redrive { key, ids: self.ids(), options })
             }
             "xtrim" => Command::Stream(StreamCommand::Trim {
                 key,
@@ -691,7 +687,8 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         Reply::Reasons(all) => list(all, |(id, reason)| format!("{id} {}", text(reason))),
         Reply::Erased(erased) => erasure::shown(erased),
         Reply::Forecast(forecast) => forecast::shown(forecast),
-        Reply::Jobs(found) => list(&found.states, jobs::shown),
+        Reply::Jobs(found) => jobs::shown_states(found),
+        Reply::Job(job) => format!("{} {}", or_nil(job.id), jobs::shown_job(job)),
         Reply::Holds(holds) => controls::shown_holds(holds),
         Reply::Policy(policy) => policies::shown(policy.as_deref()),
         Reply::Type(found) => {

@@ -27,7 +27,7 @@ use crate::framing::Responses;
 use crate::groups::GroupsService;
 use crate::limits::{BATCHES_MAX, WRITES_MAX};
 use crate::streams::StreamsService;
-use crate::{leaders, reads, tonic_errors};
+use crate::{convert, leaders, reads, scheduled, tonic_errors};
 
 /// Runs batches for one caller.
 pub(super) struct Runner {
@@ -111,15 +111,12 @@ impl Call {
 impl Batch {
     fn of(request: v1::CallManyRequest, of_call: Option<Deadline>) -> Result<Self, CallFailure> {
         let v1::CallManyRequest { number, timeout_ms, reads, writes } = request;
-        if writes.len() > WRITES_MAX {
-            let message = format!("a batch may have at most {WRITES_MAX} writes");
-            return Err(CallFailure::invalid("TOO_MANY_WRITES", message));
-        }
+        convert::check_count(writes.len(), WRITES_MAX, "writes", "TOO_MANY_WRITES")?;
         let unknown =
             || CallFailure::invalid("NO_WRITE", "a write is empty, or of an unknown kind");
         let writes: Option<_> = writes.into_iter().map(|it| it.write).collect();
         let deadline = match timeout_ms {
-            // Only the client ends its call. A batch that arrives at its deadline gets the node's own timeout.
+            // The node doesn't end the call at its deadline, so later batches may come. They get the node's own timeout.
             0 => of_call.filter(|deadline| !deadline.is_near()),
             ms => Deadline::after(Duration::from_millis(ms.into())),
         };
@@ -170,29 +167,25 @@ impl Runner {
         deadline: Option<Deadline>,
     ) -> Result<Outcome, CallFailure> {
         let StreamsService { backend, entry_bytes_max } = &self.service.streams;
-        let streams = |operation| {
-            let backend = backend.permitting(&self.caller, operation)?;
-            Ok::<_, CallFailure>(StreamsService { backend, entry_bytes_max: *entry_bytes_max })
-        };
+        let backend = |operation| backend.permitting(&self.caller, operation);
         Ok(match write {
-            Write::Schedule(it) => {
-                Outcome::Schedule(streams(Operation::Schedule)?.add_scheduled(it, deadline).await?)
-            }
-            Write::Unschedule(it) => Outcome::Unschedule(
-                streams(Operation::Unschedule)?.remove_scheduled(it, deadline).await?,
+            Write::Schedule(it) => Outcome::Schedule(
+                scheduled::add(&backend(Operation::Schedule)?, it, *entry_bytes_max, deadline)
+                    .await?,
             ),
-            Write::CancelJob(it) => {
-                let backend = backend.permitting(&self.caller, Operation::CancelJob)?;
-                Outcome::CancelJob(GroupsService::cancel(backend, it, deadline).await?)
-            }
+            Write::Unschedule(it) => Outcome::Unschedule(
+                scheduled::remove(&backend(Operation::Unschedule)?, it, deadline).await?,
+            ),
+            Write::CancelJob(it) => Outcome::CancelJob(
+                GroupsService::cancel(backend(Operation::CancelJob)?, it, deadline).await?,
+            ),
         })
     }
 }
 
 fn slot_of(write: &Write) -> SlotId {
-    match write {
-        Write::Schedule(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
-        Write::Unschedule(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
-        Write::CancelJob(it) => leaders::slot_of_either(&it.stream, &it.stream_bytes),
-    }
+    let (Write::Schedule(v1::ScheduleRequest { stream, stream_bytes, .. })
+    | Write::Unschedule(v1::UnscheduleRequest { stream, stream_bytes, .. })
+    | Write::CancelJob(v1::CancelJobRequest { stream, stream_bytes, .. })) = write;
+    leaders::slot_of_either(stream, stream_bytes)
 }

@@ -1,4 +1,4 @@
-//! `WaitForJobs`: reports the jobs whose ends this node's replicas see.
+//! `WaitForJobs`: reports the jobs whose ends or changes this node's replicas see.
 //!
 //! It never polls. Where a replica is missing or lags, or memory is short, the wait fails, since its client can poll a thousand jobs in one read.
 
@@ -20,7 +20,7 @@ use weir_proto::{Message, v1};
 use crate::framing::Responses;
 use crate::groups::GroupsService;
 use crate::limits::{JOB_WAIT_ROOM_BYTES, JOB_WAITS_MEMORY_PART, READ_RESULTS_BYTES, READS_MAX};
-use crate::{leaders, tonic_errors};
+use crate::{convert, leaders, tonic_errors};
 
 struct Call {
     backend: Backend,
@@ -83,10 +83,7 @@ impl Call {
     }
 
     fn accept(&mut self, request: v1::WaitForJobsRequest) -> Result<(), CallFailure> {
-        if request.waits.len() > READS_MAX {
-            let message = format!("a request may have at most {READS_MAX} waits");
-            return Err(CallFailure::invalid("TOO_MANY_WAITS", message));
-        }
+        convert::check_count(request.waits.len(), READS_MAX, "waits", "TOO_MANY_WAITS")?;
         request.waits.into_iter().for_each(|wait| self.add(wait));
         request.withdrawn.into_iter().for_each(|number| self.remove(number));
         Ok(())
@@ -99,9 +96,10 @@ impl Call {
         let memory = self.backend.shards.client_memory();
         let reservation = memory.charge(JOB_WAIT_ROOM_BYTES + wait.encoded_len());
         let has_room = memory.used_bytes() <= memory.bytes_max() / JOB_WAITS_MEMORY_PART;
-        let watched = GroupsService::watch_job(self.backend.clone(), wait, Arc::clone(&self.reads));
+        let watching = has_room
+            .then(|| GroupsService::watch_job(self.backend.clone(), wait, Arc::clone(&self.reads)));
         let ended = async move {
-            let job = if has_room { watched.await } else { Err(no_room()) };
+            let job = async { watching.ok_or_else(no_room)?.await }.await;
             let result = job.map_or_else(|failure| Outcome::Failure(failure.into()), Outcome::Job);
             Ended { slot, result: v1::JobWaitResult { number, result: Some(result) } }
         };

@@ -6,7 +6,7 @@
 
 use std::mem::take;
 
-use base::slot_of;
+use base::{Feature, slot_of};
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{FutureExt, StreamExt, TryStreamExt};
@@ -15,6 +15,7 @@ use port_common::group::GroupCall;
 use port_common::group::settle::{Settling, parse_token, token_text};
 use port_common::group::token_watch::TokenWatch;
 use streams::delivery::Settled;
+use streams::limits::SAVED_BYTES_MAX;
 use tokio::time::Instant;
 use tonic::Status;
 use weir_proto::v1;
@@ -255,6 +256,14 @@ impl Consume {
             watch.add(deliveries.iter().filter_map(|delivery| parse_token(&delivery.token)));
         }
         self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);
-        v1::ConsumeResponse { deliveries, ack_wait_ms, retry_rules, ..Default::default() }
+        let can_save = self.group.backend.shards.format().has(Feature::SavedValues);
+        let saved_bytes_max = if can_save { SAVED_BYTES_MAX as u32 } else { 0 };
+        v1::ConsumeResponse {
+            deliveries,
+            ack_wait_ms,
+            retry_rules,
+            saved_bytes_max,
+            ..Default::default()
+        }
     }
 }

@@ -1,9 +1,8 @@
 //! `GetJobs`, `WaitForJob`, `CancelJob`, and one wait of `WaitForJobs`.
 
-use base::EntryId;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
-use streams::jobs::{End, JobResult, JobState, JobStates, WaitsFor};
+use streams::jobs::{End, Job, JobName, JobResult, JobState, WaitsFor};
 use tokio::sync::Semaphore;
 use weir_proto::v1;
 
@@ -13,59 +12,75 @@ use crate::convert;
 pub(super) async fn get(
     call: GroupCall,
     ids: Vec<v1::EntryId>,
+    request: Option<v1::JobRequest>,
 ) -> Result<v1::GetJobsResponse, CallFailure> {
-    let ids = Vec::from_iter(ids.into_iter().map(convert::entry_id));
-    Ok(v1::GetJobsResponse { jobs: messages(&ids, call.jobs(ids.clone()).await?) })
+    let jobs = match request {
+        None => call.jobs(ids.into_iter().map(convert::entry_id).collect()).await?,
+        request => vec![call.job(name(ids.first().copied(), request)?).await?],
+    };
+    Ok(v1::GetJobsResponse { jobs: jobs.into_iter().map(message).collect() })
 }
 
 pub(super) async fn wait(
     call: GroupCall,
     request: v1::WaitForJobRequest,
 ) -> Result<v1::Job, CallFailure> {
-    let id = required(request.id)?;
-    only(id, call.wait_for_job(id, end_of_wait(&call, request.wait_ms)).await?)
+    let until = end_of_wait(&call, request.wait_ms);
+    call.wait_for_job(name(request.id, request.request)?, request.seen_version, until)
+        .await
+        .map(message)
 }
 
 pub(super) async fn watch(
     call: GroupCall,
     id: Option<v1::EntryId>,
+    seen: Option<u64>,
     reads: &Semaphore,
 ) -> Result<v1::Job, CallFailure> {
-    let id = required(id)?;
-    only(id, call.watch_job(id, reads).await?)
+    call.watch_job(convert::required_id(id)?, seen, reads).await.map(message)
 }
 
 pub(super) async fn cancel(
     call: GroupCall,
-    id: Option<v1::EntryId>,
+    name: JobName,
     reason: &str,
 ) -> Result<v1::Job, CallFailure> {
-    let id = required(id)?;
-    only(id, call.cancel(id, reason.as_bytes()).await?)
+    call.cancel(name, reason.as_bytes()).await.map(message)
 }
 
-fn required(id: Option<v1::EntryId>) -> Result<EntryId, CallFailure> {
-    id.map(convert::entry_id).ok_or_else(|| CallFailure::invalid("NO_ID", "`id` is missing"))
+pub(super) fn name(
+    id: Option<v1::EntryId>,
+    request: Option<v1::JobRequest>,
+) -> Result<JobName, CallFailure> {
+    let request = request.map(|it| convert::job_request(it.producer, it.request_id)).transpose()?;
+    match (id, request.flatten()) {
+        (id, None) => convert::required_id(id).map(JobName::Id),
+        (None, Some(request)) => Ok(JobName::Request(request.into())),
+        (Some(_), Some(_)) => Err(CallFailure::invalid(
+            "ID_BESIDE_REQUEST",
+            "name a job either by its id or by its request",
+        )),
+    }
 }
 
-fn only(id: EntryId, jobs: JobStates) -> Result<v1::Job, CallFailure> {
-    messages(&[id], jobs).pop().ok_or_else(|| CallFailure::unexpected_reply("the state of a job"))
-}
-
-fn messages(ids: &[EntryId], JobStates { states, keeps_outcomes }: JobStates) -> Vec<v1::Job> {
-    let named = |(id, state): (&EntryId, JobState)| v1::Job {
-        id: Some(convert::id_message(*id)),
+pub(super) fn message(Job { id, state, keeps_outcomes, progress }: Job) -> v1::Job {
+    v1::Job {
+        id: id.map(convert::id_message),
         keeps_outcomes,
-        ..message(state)
-    };
-    ids.iter().zip(states).map(named).collect()
+        saved: progress.saved,
+        version: progress.version.unwrap_or(0),
+        ..state_message(state)
+    }
 }
 
-fn message(state: JobState) -> v1::Job {
+fn state_message(state: JobState) -> v1::Job {
     use v1::JobState as Named;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let of = |state: Named| v1::Job { state: state.into(), ..v1::Job::default() };
     match state {
+        JobState::Scheduled { name, due_in_ms } => {
+            v1::Job { scheduled_name: text(&name), due_in_ms, ..of(Named::Scheduled) }
+        }
         JobState::Waiting(cause) => v1::Job {
             waits_for: cause.name().to_owned(),
             blocking_id: match cause {

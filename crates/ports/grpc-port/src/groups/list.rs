@@ -150,7 +150,7 @@ impl Position {
             Ok(length) if length <= token.len() => {
                 Ok(Self { key: token.split_to(length), group: token })
             }
-            _ => Err(convert::bad_page_token()),
+            _ => Err(CallFailure::bad_page_token()),
         }
     }
 

@@ -7,7 +7,6 @@ use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
 use port_common::group::settle::{self, StatedAction, StatedSettlement};
-use port_common::token;
 use streams::command::GroupStart;
 use streams::delivery::{Action, Fetched, Settled, Token};
 use streams::jobs::JobResult;
@@ -68,7 +67,7 @@ pub(super) fn start(position: v1::Position) -> Result<GroupStart, CallFailure> {
 pub(super) fn delivery(fetched: Fetched<Entry>) -> Option<v1::Delivery> {
     let token = settle::token_of(&fetched);
     let entry = Some(convert::entry_message(fetched.entry)?);
-    Some(v1::Delivery { entry, token, deliveries: fetched.deliveries })
+    Some(v1::Delivery { entry, token, deliveries: fetched.deliveries, saved: fetched.saved })
 }
 
 /// Converts the settlements of a gRPC request. Fails if there are too many, or if one is invalid.
@@ -84,14 +83,17 @@ fn settlement(settlement: v1::Settlement) -> StatedSettlement {
         v1::Action::Release => Some(StatedAction::Release),
         v1::Action::Extend => Some(StatedAction::Extend),
         v1::Action::DeadLetter => Some(StatedAction::DeadLetter),
+        v1::Action::Save => Some(StatedAction::Save),
     };
-    let v1::Settlement { token, delay_ms, reason, result, result_dropped, .. } = settlement;
+    let v1::Settlement {
+        token, delay_ms, reason, result, result_dropped, saved, save_number, ..
+    } = settlement;
     let result = match result {
         _ if result_dropped => JobResult::Dropped,
         Some(value) => JobResult::of(value),
         None => JobResult::None,
     };
-    StatedSettlement { token, action, delay_ms, reason, result }
+    StatedSettlement { token, action, delay_ms, reason, result, saved, save_number }
 }
 
 /// Converts the results of settlements into the enum numbers of [`v1::SettleResult`].
@@ -104,23 +106,6 @@ fn result(settled: Settled) -> i32 {
         Settled::Done => v1::SettleResult::Settled,
         Settled::NotYours => v1::SettleResult::NotYours,
         Settled::Parked => v1::SettleResult::Parked,
+        Settled::NotSaved => v1::SettleResult::NotSaved,
     })
-}
-
-/// The page token for the ids that are left; empty if there are none.
-pub(super) fn page_token(rest: Option<(EntryId, EntryId)>) -> Bytes {
-    rest.map_or_else(Bytes::new, |(start, end)| {
-        token::text([start.ms, start.seq, end.ms, end.seq]).into()
-    })
-}
-
-/// The ids that a [`page_token`] names; all ids for the first page.
-pub(super) fn page_range(token: &[u8]) -> Result<(EntryId, EntryId), CallFailure> {
-    match token::numbers(token) {
-        Some([ms, seq, end_ms, end_seq]) => {
-            Ok((EntryId::new(ms, seq), EntryId::new(end_ms, end_seq)))
-        }
-        None if token.is_empty() => Ok((EntryId::MIN, EntryId::MAX)),
-        None => Err(convert::bad_page_token()),
-    }
 }

@@ -13,6 +13,8 @@ use crate::convert;
 /// only if the message has that part.
 pub(super) fn stated(policy: &v1::Policy) -> Result<PolicyPatch, CallFailure> {
     let is_stated = |option: &PolicyOption| match option.row().feature {
+        _ if *option == PolicyOption::StartWithin => policy.start_within_ms.is_some(),
+        _ if *option == PolicyOption::NewestWins => policy.newest_wins.is_some(),
         Feature::Controls => policy.controls.is_some(),
         Feature::Quotas => policy.quotas.is_some(),
         Feature::Jobs => policy.job_options.is_some(),
@@ -89,6 +91,8 @@ fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, Cal
         }
         PolicyOption::Protect => return Ok(policy.protect.then_some(Value::Flag)),
         PolicyOption::NoProtect => return Ok(policy.no_protect().then_some(Value::Flag)),
+        PolicyOption::StartWithin => Value::Number(policy.start_within_ms()),
+        PolicyOption::NewestWins => return Ok(policy.newest_wins().then_some(Value::Flag)),
         PolicyOption::OrderBy => {
             name("TWO_NAMES", controls.order_by.clone(), controls.order_by_bytes.clone())?
         }
@@ -156,6 +160,8 @@ pub(super) fn message(policy: Policy) -> v1::Policy {
         dead_letter_stream_bytes,
         protect: policy.protect,
         no_protect: policy.no_protect.then_some(true),
+        start_within_ms: policy.start_within_ms,
+        newest_wins: policy.newest_wins.then_some(true),
         // Older programs may keep an empty message as an unknown field, and write it back later.
         controls: policy.uses(Feature::Controls).then_some(controls),
         quotas: policy.uses(Feature::Quotas).then_some(quotas),

@@ -50,7 +50,8 @@ impl Call {
 
 fn fetched(count: u64) -> Reply<Entry> {
     let entry = |n| Entry { id: EntryId::new(1, n), fields: Some(streams::Texts::of(["n", "v"])) };
-    let entries = (0..count).map(|n| Fetched { entry: entry(n), number: n, deliveries: 1 });
+    let entries =
+        (0..count).map(|n| Fetched { saved: None, entry: entry(n), number: n, deliveries: 1 });
     Reply::Fetched { entries: entries.collect(), ack_wait_ms: None, is_last: false }
 }
 

@@ -49,7 +49,7 @@ async fn entries_fetched_for_a_cancelled_call_are_released() {
     let groups = GroupsService::new(server.handle.clone(), server.stopping.clone());
     let token = Token { id: EntryId::new(1, 2), number: 3 };
     let entry = Entry { id: token.id, fields: Some(streams::Texts::of(["n", "v"])) };
-    let entries = vec![Fetched { entry, number: token.number, deliveries: 1 }];
+    let entries = vec![Fetched { saved: None, entry, number: token.number, deliveries: 1 }];
     server.shards.script(Ok(Reply::Fetched { entries, ack_wait_ms: None, is_last: false }));
     server.shards.hold();
     tokio::select! {

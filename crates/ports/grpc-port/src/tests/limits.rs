@@ -169,7 +169,7 @@ async fn followers_beyond_the_limit_of_a_connection_are_served_on_another() {
             // Unlike other libraries, tonic doesn't repeat the call that meets the `GOAWAY`.
             Err(status) => {
                 unsent_count += 1;
-                assert_eq!((status.code(), unsent_count), (Code::Cancelled, 1));
+                assert_eq!((status.code(), unsent_count), (Code::Cancelled, 1), "{status:?}");
             }
         }
     }

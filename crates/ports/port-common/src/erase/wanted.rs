@@ -8,32 +8,20 @@ use bytes::Bytes;
 use streams::{DeadLetterMetadata, Texts};
 
 use crate::failure::CallFailure;
-use crate::search::{Conditions, Selection};
+use crate::search::{Conditions, Matching};
 
 /// The entries of one stream that a client wants erased.
 #[derive(Debug)]
 pub enum Wanted {
     Ids(BTreeSet<EntryId>),
-    Matching { ids: RangeInclusive<EntryId>, conditions: Conditions },
+    Matching(Matching),
 }
 
 impl Wanted {
     /// Refuses a selection without any condition, since a slip would then erase a whole stream.
-    pub fn new(
-        ids: BTreeSet<EntryId>,
-        (start, end): (Option<EntryId>, Option<EntryId>),
-        selection: Selection<'_>,
-    ) -> Result<Self, CallFailure> {
-        let conditions = Conditions::of(selection);
-        // No entry has the id 0-0, so a range that begins after it leaves out none.
-        let leaves_out_any =
-            start > EntryId::MIN.next() || end.is_some_and(|end| end < EntryId::MAX);
-        let is_selection = leaves_out_any || !conditions.is_empty();
-        match (ids.is_empty(), is_selection) {
-            (true, true) => Ok(Self::Matching {
-                ids: start.unwrap_or(EntryId::MIN)..=end.unwrap_or(EntryId::MAX),
-                conditions,
-            }),
+    pub fn new(ids: BTreeSet<EntryId>, matching: Matching) -> Result<Self, CallFailure> {
+        match (ids.is_empty(), !matching.is_everything()) {
+            (true, true) => Ok(Self::Matching(matching)),
             (false, false) => Ok(Self::Ids(ids)),
             (false, true) => Err(CallFailure::invalid(
                 "TWO_SELECTIONS",
@@ -53,7 +41,7 @@ impl Wanted {
                 ids.first().copied().unwrap_or(EntryId::MAX)
                     ..=ids.last().copied().unwrap_or(EntryId::MIN)
             }
-            Self::Matching { ids, .. } => ids.clone(),
+            Self::Matching(it) => it.ids.clone(),
         }
     }
 
@@ -61,7 +49,7 @@ impl Wanted {
     pub(super) fn covers(&self, id: EntryId) -> bool {
         match self {
             Self::Ids(ids) => ids.contains(&id),
-            Self::Matching { ids, .. } => ids.contains(&id),
+            Self::Matching(it) => it.ids.contains(&id),
         }
     }
 
@@ -69,7 +57,7 @@ impl Wanted {
     pub(super) fn conditions(&self) -> Option<&Conditions> {
         match self {
             Self::Ids(_) => None,
-            Self::Matching { conditions, .. } => Some(conditions).filter(|it| !it.is_empty()),
+            Self::Matching(it) => Some(&it.conditions).filter(|it| !it.is_empty()),
         }
     }
 

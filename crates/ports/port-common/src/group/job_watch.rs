@@ -3,9 +3,11 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base::ShardId;
 use shard_api::{Outcome, ReplyKind, Wait, Wake};
+use streams::jobs::{Job, JobName, JobState};
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use tokio::time::{Instant, sleep, timeout};
@@ -13,9 +15,10 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::limits::{JOB_READ_AGAIN_AFTER, JOB_READ_PAUSE};
 use crate::shards::{Barrier, PortShards};
 
+#[derive(Clone)]
 pub struct JobWatch {
     pub shards: Arc<PortShards>,
-    /// A [`Query::Jobs`] with one id.
+    /// A query of [`Query::for_job`].
     pub query: Query,
 }
 
@@ -27,18 +30,18 @@ impl JobWatch {
         self.shards.shard_of(self.query.keys().next().map_or(&[], |key| key))
     }
 
-    pub async fn read(&self, barrier: Barrier) -> Outcome {
+    pub async fn read(self, barrier: Barrier) -> Outcome {
         let shard = self.shard();
-        // This read shares the barrier of the next one. It finds out whether this node's replica keeps up, and makes the
-        // leader tell that replica at once of the stream's commits.
+        // The probe is sent with the read of the job, so both need only one barrier. It finds out whether this node's
+        // replica keeps up, and makes the leader tell that replica at once of the stream's commits.
         let _probe = (barrier == Barrier::Needed).then(|| {
             let query = Query::LastIds { keys: self.query.keys().cloned().collect() };
             self.shards.read_reserving(shard, query, ReplyKind::Whole)
         });
-        barrier.read(&self.shards, shard, self.query.clone(), ReplyKind::Whole).await
+        barrier.read(&self.shards, shard, self.query, ReplyKind::Whole).await
     }
 
-    /// Completes when this node's replica shows that the job may have ended.
+    /// Completes when this node's replica shows that the wait may be over.
     pub(super) async fn woken(&self) -> Result<(), NotWatched> {
         let mut subscription =
             self.shards.notify_when(self.shard(), Wait::for_hint(self.query.clone()));
@@ -48,41 +51,59 @@ impl JobWatch {
         }
     }
 
-    /// Repeats `read`, which calls [`JobWatch::read`], until the job has ended or can get no outcome, or until `end`
-    /// completes. Returns the last reply.
+    /// The job in a reply to the query, if the wait goes on.
+    pub(super) fn awaited(&self, reply: &Reply<Entry>) -> Option<Job> {
+        let seen = if let Query::Job { seen, .. } = self.query { seen } else { None };
+        job_in(&self.query, reply.clone()).filter(|job| job.is_worth_waiting(seen))
+    }
+
+    /// Repeats `read`, which calls [`JobWatch::read`], until the wait is over or `end` completes. Returns the last reply.
     pub async fn until_end<E, Reading: Future<Output = Result<Reply<Entry>, E>>>(
-        &self,
-        read: impl Fn(Barrier) -> Reading,
+        mut self,
+        read: impl Fn(Self, Barrier) -> Reading,
         end: impl Future<Output = ()>,
     ) -> Result<Reply<Entry>, E> {
         let began = Instant::now();
         let mut end = pin!(end);
         let mut barrier = Barrier::Needed;
         loop {
-            let reply = read(barrier).await?;
-            if !is_worth_waiting(&reply) {
-                return Ok(reply);
+            let reply = read(self.clone(), barrier).await?;
+            let Some(job) = self.awaited(&reply) else { return Ok(reply) };
+            // The stream may forget the request id before the job ends.
+            if let (Query::Job { job: name, .. }, Some(id)) = (&mut self.query, job.id) {
+                *name = JobName::Id(id);
             }
-            let woken = tokio::select! {
+            barrier = tokio::select! {
                 biased;
-                // Nothing wakes the wait when a job only begins to run, so the last reply may be outdated.
-                () = &mut end => return read(Barrier::Passed).await,
-                woken = timeout(JOB_READ_AGAIN_AFTER, self.woken()) => woken,
+                // Not every change wakes the wait, so the last reply may be outdated.
+                () = &mut end => return read(self.clone(), Barrier::Passed).await,
+                barrier = self.next_read(&job, began) => barrier,
             };
-            barrier = if matches!(woken, Ok(Ok(()))) { Barrier::Passed } else { Barrier::Needed };
-            if matches!(woken, Ok(Err(NotWatched))) {
-                let pause =
-                    (began.elapsed() / 4).clamp(*JOB_READ_PAUSE.start(), *JOB_READ_PAUSE.end());
-                tokio::select! {
-                    biased;
-                    () = &mut end => return Ok(reply),
-                    () = sleep(pause) => {}
-                }
-            }
         }
+    }
+
+    /// Completes when the job is worth reading again. Returns whether that read needs a barrier.
+    async fn next_read(&self, job: &Job, began: Instant) -> Barrier {
+        let (pause_min, pause_max) = JOB_READ_PAUSE.into_inner();
+        if let JobState::Scheduled { due_in_ms, .. } = job.state {
+            // The job has no id yet by which it could be woken.
+            sleep(Duration::from_millis(due_in_ms).clamp(pause_min, JOB_READ_AGAIN_AFTER)).await;
+            return Barrier::Needed;
+        }
+        match timeout(JOB_READ_AGAIN_AFTER, self.woken()).await {
+            Ok(Ok(())) => return Barrier::Passed,
+            Ok(Err(NotWatched)) => sleep((began.elapsed() / 4).clamp(pause_min, pause_max)).await,
+            Err(_) => {}
+        }
+        Barrier::Needed
     }
 }
 
-pub(super) fn is_worth_waiting(reply: &Reply<Entry>) -> bool {
-    matches!(reply, Reply::Jobs(jobs) if jobs.are_worth_waiting())
+/// The job in the reply to a query of [`Query::for_job`].
+pub(super) fn job_in(query: &Query, reply: Reply<Entry>) -> Option<Job> {
+    match reply {
+        Reply::Job(job) => Some(*job),
+        Reply::Jobs(jobs) => jobs.into_jobs(query.named_jobs()?.2.iter().copied()).next(),
+        _ => None,
+    }
 }

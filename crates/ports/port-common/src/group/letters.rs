@@ -14,7 +14,7 @@ use crate::range::Cursor;
 impl GroupCall {
     /// The ids of the group's dead letters in the stream `dead` that `ids` name. An id counts as that of a job only if
     /// no dead letter of the group has it. Fails if an id names none.
-    pub async fn find_letters(
+    pub(super) async fn find_letters(
         &self,
         dead: &Bytes,
         ids: &[EntryId],
@@ -68,8 +68,11 @@ impl GroupCall {
 
     /// The id of the job, if these are the fields of one of the group's dead letters.
     fn job_of(&self, fields: &Texts) -> Option<EntryId> {
-        DeadLetterMetadata::of(fields)
-            .filter(|it| it.stream == self.key && it.group == self.group)
-            .map(|it| it.id)
+        self.origin_of(fields).map(|it| it.id)
+    }
+
+    /// The metadata, if these are the fields of one of the group's dead letters.
+    pub(super) fn origin_of(&self, fields: &Texts) -> Option<DeadLetterMetadata> {
+        DeadLetterMetadata::of(fields).filter(|it| it.stream == self.key && it.group == self.group)
     }
 }

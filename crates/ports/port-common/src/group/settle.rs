@@ -1,13 +1,15 @@
 //! Settling deliveries by their tokens.
 
 use base::EntryId;
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 use streams::command::{Command, SettlementCommand};
 use streams::delivery::{Action, Fetched, Settled, Token, cut_reason};
-use streams::jobs::JobResult;
-use streams::limits::POLICY_MS_MAX;
+use streams::jobs::{JobResult, Save};
+use streams::limits::{POLICY_MS_MAX, SAVED_BYTES_MAX};
 use streams::reply::{Entry, Reply};
 
 use super::call::GroupCall;
@@ -31,6 +33,10 @@ pub struct StatedSettlement {
     /// Only gRPC has results.
     #[serde(skip)]
     pub result: JobResult,
+    /// In JSON, this is any value. Its text is saved.
+    #[serde(default, deserialize_with = "json_text")]
+    pub saved: Option<Bytes>,
+    pub save_number: Option<u64>,
 }
 
 /// An [`Action`] without its details.
@@ -42,6 +48,12 @@ pub enum StatedAction {
     Release,
     Extend,
     DeadLetter,
+    Save,
+}
+
+fn json_text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Bytes>, D::Error> {
+    Box::<RawValue>::deserialize(from)
+        .map(|json| Some(Bytes::copy_from_slice(json.get().as_bytes())))
 }
 
 /// The text by which a caller settles a delivery.
@@ -81,6 +93,9 @@ impl StatedSettlement {
         if self.result != JobResult::None && !matches!(action, StatedAction::Ack) {
             return invalid("RESULT_WITHOUT_ACK", "`result` needs ACK");
         }
+        if self.saved.is_some() != matches!(action, StatedAction::Save) {
+            return invalid("SAVED_WITHOUT_SAVE", "`saved` and the action SAVE belong together");
+        }
         let action = match (action, self.delay_ms) {
             (StatedAction::Ack, None) if self.result != JobResult::None => {
                 Action::Complete(self.result)
@@ -94,6 +109,15 @@ impl StatedSettlement {
             }
             (StatedAction::Ack, None) => Action::Ack,
             (StatedAction::Extend, None) => Action::Extend,
+            (StatedAction::Save, None) => {
+                let value = self.saved.unwrap_or_default();
+                at_most(
+                    "the size of `saved` in bytes",
+                    value.len() as u64,
+                    SAVED_BYTES_MAX as u64,
+                )?;
+                Action::Save(Save { value, number: self.save_number })
+            }
             (StatedAction::DeadLetter, None) => Action::DeadLetter { reason },
         };
         at_most("`delay_ms`", self.delay_ms.unwrap_or(0), POLICY_MS_MAX)?;

@@ -40,7 +40,7 @@ impl TokenWatch {
 
     /// Forgets the tokens that the call's client has used up.
     pub fn note_settlements(&mut self, settlements: &[(Token, Action)]) {
-        for (token, _) in settlements.iter().filter(|(_, action)| *action != Action::Extend) {
+        for (token, _) in settlements.iter().filter(|(_, action)| !action.keeps_delivery()) {
             self.open.remove(token);
         }
     }

@@ -158,6 +158,16 @@ pub(super) static METRICS: &[Metric] = &[
         source: Source::GroupCounter(|group| group.activity.dead_letters),
     },
     Metric {
+        name: "weir_group_expired_jobs_total",
+        help: "Jobs that the group has cancelled because no worker began them within STARTWITHIN.",
+        source: Source::GroupCounter(|group| group.activity.expired),
+    },
+    Metric {
+        name: "weir_group_replaced_jobs_total",
+        help: "Jobs that the group has cancelled for a newer one, by NEWESTWINS.",
+        source: Source::GroupCounter(|group| group.activity.replaced),
+    },
+    Metric {
         name: "weir_shard_deliveries_total",
         help: "Deliveries of all the shard's groups, redeliveries included. Shown by the leader.",
         source: Source::Counters("shard", |facts| series::activity(facts, |it| it.deliveries)),

@@ -70,6 +70,7 @@ impl<S: Socket> Connection<S> {
             Handler::WaitReplicas(_)
             | Handler::Users(_)
             | Handler::Defaults(_)
+            | Handler::Select(_)
             | Handler::Configure(_) => false,
         };
         may_start.then_some(Admission::Usual)

@@ -3,9 +3,11 @@
 
 use std::io;
 use std::mem::MaybeUninit;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dialect::commands::xgroup_selections::{SelectionAction, SelectionRequest};
 use dialect::commands::xread::Block;
 use dialect::protocol::arguments::is_word;
 use dialect::protocol::error::SyntaxError;
@@ -32,6 +34,7 @@ use super::{Connection, publishing, roles};
 use crate::dispatch::PendingAnswer;
 use crate::dispatch::blocked::StreamRead;
 use crate::dispatch::defaults::DefaultsRequest;
+use crate::dispatch::selected;
 use crate::limits;
 use crate::session::transaction::ExecReply;
 use crate::session::{HandlerContext, ReplyMode};
@@ -84,6 +87,16 @@ impl ShardRequest {
             DefaultsRequest::Change(_) => {
                 Self::write(request.send(shards), ReplyForm::NullString, false)
             }
+        }
+    }
+
+    fn of_selection(request: SelectionRequest, shards: &Arc<PortShards>) -> Self {
+        let only_reads = matches!(request.action, SelectionAction::List { .. });
+        let answer = selected::send(shards, request);
+        if only_reads {
+            Self::read(answer, ReplyForm::NullString)
+        } else {
+            Self::write(answer, ReplyForm::NullString, false)
         }
     }
 }
@@ -334,7 +347,7 @@ impl<S: Socket> Connection<S> {
             Handler::Script(parse) => self.propose_script(row, parse(&self.port, args)?)?,
             Handler::ReadStreams(parse) => match parse(args)? {
                 (query, None) => self.read(query, Route::Leaders),
-                (query @ Query::Jobs { .. }, Some(block)) => {
+                (query @ (Query::Jobs { .. } | Query::Job { .. }), Some(block)) => {
                     let answer = PendingAnswer::job_end(shards, query, deadline_of(block));
                     ShardRequest::read(answer, ReplyForm::NullArray)
                 }
@@ -383,6 +396,7 @@ impl<S: Socket> Connection<S> {
                 ReplyForm::NullString,
                 false,
             ),
+            Handler::Select(parse) => ShardRequest::of_selection(parse(args)?, shards),
             Handler::Defaults(parse) => ShardRequest::of_defaults(parse(args)?, shards),
             Handler::Local(_) | Handler::Transaction(_) | Handler::Container(_) => {
                 return Err(SyntaxError::Syntax);

@@ -158,6 +158,7 @@ impl<S: Socket> Connection<S> {
             Handler::WaitReplicas(_)
             | Handler::Users(_)
             | Handler::Defaults(_)
+            | Handler::Select(_)
             | Handler::ReadSlot(_) => Err(SyntaxError::NotInMulti),
             Handler::Container(_) => Err(SyntaxError::Syntax),
         };

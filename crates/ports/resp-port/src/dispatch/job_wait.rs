@@ -1,4 +1,4 @@
-//! XGROUP STATE with BLOCK: waits until a job has ended.
+//! XGROUP STATE with BLOCK: waits until a job has ended, or with SEEN has changed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,8 +37,7 @@ impl JobWait {
                 None => ended.await,
             }
         };
-        let answer =
-            async move { watch.until_end(|barrier| watch.read(barrier), timeout).await }.boxed();
+        let answer = watch.until_end(JobWatch::read, timeout).boxed();
         Self { read, answer, is_blocked, unblocked, unblock: None }
     }
 

@@ -116,7 +116,8 @@ fn described(event: &Event) -> Option<(u8, &'static str)> {
         Event::PolicySet { .. }
         | Event::Released { .. }
         | Event::Flushed { .. }
-        | Event::JobsEnded(_) => return None,
+        | Event::JobsEnded(_)
+        | Event::JobsChanged(_) => return None,
     })
 }
 

@@ -196,6 +196,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::PendingPage(_)
         | Reply::Holds(_)
         | Reply::Jobs(_)
+        | Reply::Job(_)
         | Reply::Erased(_)
         | Reply::Forecast(_)
         | Reply::Crons(_)

@@ -1,5 +1,6 @@
 //! What a row of the table consists of.
 
+use dialect::commands::xgroup_selections::SelectionRequest;
 use dialect::commands::xread::MayBlock;
 use dialect::protocol::arguments::Args;
 use dialect::protocol::error::SyntaxError;
@@ -41,6 +42,8 @@ pub(crate) enum Handler {
     /// XREADGROUP: a command that may block, and that writes a log entry only if it delivers
     /// entries.
     ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),
+    /// One step through the jobs that a selection matches.
+    Select(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
     /// WAIT: waits for the followers of the shards that the connection wrote to.
     WaitReplicas(fn(Args<'_>) -> Result<WaitRequest, SyntaxError>),
     /// CONFIG SET: changes settings of this node, and through the meta group those of the whole
@@ -96,6 +99,7 @@ impl Row {
             Parser::Write(parse) => Write(parse),
             Parser::ReadStreams(parse) => Handler::ReadStreams(parse),
             Parser::ReadGroup(parse) => Handler::ReadGroup(parse),
+            Parser::Select(parse) => Handler::Select(parse),
             Parser::Container { subcommands, .. } => {
                 let help = help(commands::help::of_dialect);
                 Container(

@@ -40,6 +40,7 @@ fn commands_for_shards_have_keys() {
                 | Write(_)
                 | Script(_)
                 | Handler::ReadGroup(_)
+                | Handler::Select(_)
                 | Transaction(Control::Watch)
         );
         let concerns_all_keys =

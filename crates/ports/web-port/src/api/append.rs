@@ -8,9 +8,10 @@ use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
 use port_common::backend::Backend;
 use port_common::entry_json::Text;
-use port_common::failure::{CallFailure, Code, Outcome, REQUEST_ID_REUSED, SCHEDULED_DIFFERS};
+use port_common::failure::{CallFailure, Code, Outcome, REQUEST_ID_REUSED};
 use port_common::rights::Operation;
 use serde_json::json;
+use streams::jobs::JobRequest;
 use streams::schedule::{Naming, Schedule, When};
 
 use super::request::Submission;
@@ -91,12 +92,8 @@ async fn schedule_once(
 ) -> Result<Bytes, CallFailure> {
     let name = schedule.naming.name().cloned();
     match append::schedule(backend, schedule, None).await {
-        Err(failure)
-            if first_wins && [SCHEDULED_DIFFERS, REQUEST_ID_REUSED].contains(&failure.reason()) =>
-        {
-            name.ok_or(failure)
-        }
-        Err(failure) if failure.reason() == SCHEDULED_DIFFERS => {
+        Err(failure) if first_wins && failure.reason() == REQUEST_ID_REUSED => name.ok_or(failure),
+        Err(failure) if failure.reason() == REQUEST_ID_REUSED => {
             let message = "this `Idempotency-Key` has already scheduled another entry; give this request a key of its own";
             Err(CallFailure::refused(Code::FailedPrecondition, REQUEST_ID_REUSED, message))
         }
@@ -162,6 +159,14 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {
         return Err(CallFailure::invalid("BAD_PARAMETER", message));
     }
     Ok(Some(key.as_bytes()))
+}
+
+/// Names the job that a user has appended or scheduled under an `Idempotency-Key`.
+pub(super) fn job_request(user: &[u8], idempotency_key: &[u8]) -> JobRequest {
+    let with_count = producer_with_count(user, idempotency_key, 1);
+    let scheduled_name = with_count.name.clone();
+    let producer = producer(Format::NEWEST, user, idempotency_key, with_count).name;
+    JobRequest { producer, id: append::SINGLE_ID, scheduled_name }
 }
 
 /// Each `Idempotency-Key` is a producer of its own, so that no other request can crowd its entries out

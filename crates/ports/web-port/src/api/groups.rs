@@ -9,7 +9,6 @@ use axum::response::Response;
 use port_common::checks::at_most;
 use port_common::entry_json;
 use port_common::failure::CallFailure;
-use port_common::group::GroupCall;
 use port_common::group::fetch::Recipient;
 use port_common::group::settle::{self, StatedSettlement};
 use port_common::limits::ITEMS_MAX;
@@ -21,12 +20,11 @@ use streams::delivery::{Fetched, Settled};
 use streams::reply::Entry;
 use tokio::time::Instant;
 
+use super::jobs::WorkerValue;
 use super::new_group::NewGroup;
-use super::request::{Names, Submission};
+use super::request::Submission;
 use super::response;
-
-/// A client that has vanished without closing its connection gets deliveries for at most this long.
-const WAIT_MS_MAX: u64 = 300_000;
+use crate::limits::WAIT_MS_MAX;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -49,6 +47,8 @@ struct Delivery {
     token: String,
     deliveries: u64,
     entry: Box<RawValue>,
+    #[serde(flatten)]
+    saved: WorkerValue,
 }
 
 #[derive(Deserialize)]
@@ -57,21 +57,15 @@ struct SettleRequest {
     settlements: Vec<StatedSettlement>,
 }
 
-fn call(request: &Submission<'_>, operation: Operation) -> Result<GroupCall, CallFailure> {
-    let Names { key, group } = &request.names;
-    let backend = request.doing(operation)?;
-    Ok(GroupCall { backend, key: key.clone(), group: group.clone(), deadline: None })
-}
-
 pub(super) async fn create(request: Submission<'_>, body: Body) -> Result<Response, CallFailure> {
-    let call = call(&request, Operation::CreateGroup)?;
+    let call = request.group_call(Operation::CreateGroup)?;
     let (policy, start) = request.options::<NewGroup>(body).await?.checked()?;
     let created = call.create(&policy, start).await?;
     Ok(response::json(StatusCode::OK, json!({ "created": created }).to_string()))
 }
 
 pub(super) async fn fetch(request: Submission<'_>, body: Body) -> Result<Response, CallFailure> {
-    let call = call(&request, Operation::Deliver)?;
+    let call = request.group_call(Operation::Deliver)?;
     let FetchRequest { consumer, entries_max, wait_ms } = request.options(body).await?;
     let entries_max = entries_max.map_or(1, NonZeroU64::get);
     at_most("`entries_max`", entries_max, ITEMS_MAX.into())?;
@@ -98,11 +92,12 @@ fn delivery(fetched: &Fetched<Entry>) -> Option<Delivery> {
         token: settle::token_of(fetched),
         deliveries: fetched.deliveries,
         entry: RawValue::from_string(entry_json::line_of(&fetched.entry)).expect("a line is JSON"),
+        saved: WorkerValue { name: "saved", value: fetched.saved.clone() },
     })
 }
 
 pub(super) async fn settle(request: Submission<'_>, body: Body) -> Result<Response, CallFailure> {
-    let call = call(&request, Operation::Acknowledge)?;
+    let call = request.group_call(Operation::Acknowledge)?;
     let SettleRequest { settlements } = request.options(body).await?;
     let settled = call.settle(settle::checked(settlements.into_iter())?).await?;
     let results = Vec::from_iter(settled.into_iter().map(result));
@@ -114,6 +109,7 @@ fn result(settled: Settled) -> &'static str {
         Settled::Done => "SETTLED",
         Settled::NotYours => "NOT_YOURS",
         Settled::Parked => "PARKED",
+        Settled::NotSaved => "NOT_SAVED",
     }
 }
 

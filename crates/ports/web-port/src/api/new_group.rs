@@ -25,6 +25,8 @@ struct Policy {
     dead_letter_stream: String,
     protect: bool,
     no_protect: Option<bool>,
+    start_within_ms: Option<u64>,
+    newest_wins: Option<bool>,
     controls: Option<Controls>,
     quotas: Option<Quotas>,
     job_options: Option<JobOptions>,
@@ -79,6 +81,10 @@ impl Policy {
         ];
         stated
             .extend(self.no_protect.map(|it| (PolicyOption::NoProtect, it.then_some(Value::Flag))));
+        stated.extend(self.start_within_ms.map(|ms| (PolicyOption::StartWithin, number(ms))));
+        stated.extend(
+            self.newest_wins.map(|it| (PolicyOption::NewestWins, it.then_some(Value::Flag))),
+        );
         if let Some(controls) = self.controls {
             stated.extend([
                 (PolicyOption::OrderBy, name(controls.order_by)),

@@ -5,6 +5,7 @@ use axum::http::{HeaderMap, header};
 use bytes::Bytes;
 use port_common::backend::Backend;
 use port_common::failure::CallFailure;
+use port_common::group::GroupCall;
 use port_common::rights::Operation;
 use serde::de::DeserializeOwned;
 
@@ -22,7 +23,7 @@ pub(super) struct Names {
     pub(super) group: Bytes,
 }
 
-/// A request that changes something, from an admitted caller and origin.
+/// A request that may change something, from an admitted caller and origin.
 pub(super) struct Submission<'a> {
     pub(super) site: &'a Site,
     pub(super) client: Client,
@@ -38,6 +39,13 @@ impl Submission<'_> {
         backend.permit.check_keys([&self.names.key].into_iter())?;
         check_encoding(self.headers)?;
         Ok(backend)
+    }
+
+    /// As [`Submission::doing`], for the group in the path.
+    pub(super) fn group_call(&self, operation: Operation) -> Result<GroupCall, CallFailure> {
+        let Names { key, group } = &self.names;
+        let backend = self.doing(operation)?;
+        Ok(GroupCall { backend, key: key.clone(), group: group.clone(), deadline: None })
     }
 
     /// Reads a body with one JSON object. An empty body counts as an empty object.

@@ -6,12 +6,14 @@ mod defaults;
 mod entries;
 mod form;
 mod group;
+mod jobs;
 mod node;
 mod outcome;
 mod policy;
 mod question;
 mod retention;
 mod selection;
+mod steps;
 mod stream;
 
 use port_common::failure::{CallFailure, Code};
@@ -60,6 +62,8 @@ async fn change<'a>(visit: &'a Visit<'a>, action: Action) -> Result<Change<'a>, 
         Action::Requeue => group::requeue(visit),
         Action::Acknowledge => group::acknowledge(visit),
         Action::CancelJob => group::cancel_job(visit),
+        Action::CancelJobs => jobs::step(visit, jobs::Work::Cancel),
+        Action::RedriveJobs => jobs::step(visit, jobs::Work::Redrive),
         Action::SetDefaults => defaults::set(visit).await,
         Action::DeleteDefaults => defaults::delete(visit).await,
         Action::Drain => node::drain(visit),

@@ -8,6 +8,7 @@ pub(super) mod entry;
 pub(super) mod group;
 pub(super) mod groups;
 mod holds;
+pub(super) mod jobs;
 mod notable;
 pub(super) mod overview;
 pub(super) mod scheduled;

@@ -6,6 +6,8 @@ use base::EntryId;
 use bytes::Bytes;
 use maud::Markup;
 use port_common::failure::{CallFailure, Code};
+use port_common::group::GroupCall;
+use port_common::rights::Operation;
 
 use super::history::History;
 use super::scan::Filter;
@@ -31,6 +33,14 @@ impl Visit<'_> {
     pub(super) fn name(&self, param: &'static str) -> Result<Bytes, CallFailure> {
         let missing = || CallFailure::invalid("BAD_PARAMETER", format!("`{param}` is missing"));
         self.params.first(param).map(names::bytes).ok_or_else(missing)
+    }
+
+    /// The call for the group that the parameters `key` and `group` name. Fails if the caller may not use `operation` there.
+    pub(super) fn group_call(&self, operation: Operation) -> Result<GroupCall, CallFailure> {
+        let key = self.name("key")?;
+        let backend = self.client.doing(operation)?;
+        backend.permit.check_keys([&key].into_iter())?;
+        Ok(GroupCall { backend, key, group: self.name("group")?, deadline: None })
     }
 
     /// Parses the request parameter `param` as a position in a stream, given as an entry id or a time.

@@ -30,8 +30,12 @@ pub(super) async fn run(
     }
     match fields {
         Some(fields) => schedule(client, args, blank, fields).await,
-        None if args.later.name.is_some() => {
-            let too_many = "--name is for one entry, but the input has more";
+        None if args.later.name.is_some() || args.later.request_id.is_some() => {
+            let too_many = if args.later.name.is_some() {
+                "--name is for one entry, but the input has more"
+            } else {
+                "--request-id is for one entry, but the input has more"
+            };
             let mut entries = input::all(args, 1, too_many).await?;
             schedule(client, args, blank, entries.remove(0)).await
         }

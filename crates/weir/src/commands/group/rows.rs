@@ -111,6 +111,8 @@ impl Row for Policy {
         "max backlog",
         "priority by",
         "keep outcomes",
+        "start within",
+        "newest wins",
     ];
     const EMPTY: &str = "no policy";
 
@@ -135,6 +137,8 @@ impl Row for Policy {
             or_dash(quotas.backlog_max),
             or_dash(job_options.priority_by.map(|field| word(&field))),
             or_dash(job_options.keep_outcomes.map(duration)),
+            or_dash(self.start_within.map(duration)),
+            or_dash(self.newest_wins),
         ]
     }
 
@@ -159,6 +163,8 @@ impl Row for Policy {
             "backlog_max": quotas.backlog_max,
             "priority_by": job_options.priority_by.as_ref().map(Text),
             "keep_outcomes_ms": job_options.keep_outcomes.map(ms),
+            "start_within_ms": self.start_within.map(ms),
+            "newest_wins": self.newest_wins == Some(true),
         })
     }
 }

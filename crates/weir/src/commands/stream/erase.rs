@@ -1,6 +1,6 @@
 //! `weir stream erase`: counts what a selection matches, asks, and erases it.
 
-use weir_client::{EntryId, Erased, Erasure};
+use weir_client::{Erased, Erasure};
 
 use crate::cli::stream::Erase;
 use crate::command_error::CommandError;
@@ -10,13 +10,11 @@ use crate::out;
 
 pub(super) fn run(args: &Erase) -> Result<(), CommandError> {
     let mut erasure = Erasure::of(args.stream.clone())
-        .within(args.from.unwrap_or(EntryId::MIN)..=args.to.unwrap_or(EntryId::MAX))
+        .selection(args.selection.with_state(None))
         .remove_unmatched_results(args.remove_unmatched_results);
     if !args.ids.is_empty() {
         erasure = erasure.ids(args.ids.iter().copied());
     }
-    erasure = args.filter.iter().fold(erasure, Erasure::containing);
-    erasure = args.having.iter().fold(erasure, Erasure::having);
     let erase = |is_dry_run| {
         with_client(&args.common.cluster, async |client| {
             client.erase(erasure.clone().dry_run(is_dry_run)).await

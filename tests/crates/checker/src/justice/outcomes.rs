@@ -1,5 +1,6 @@
 //! Judges how the jobs of a queue with outcomes have ended: each has one outcome, which agrees with what its workers
-//! and those who cancelled it were told, and no cancelled job is delivered.
+//! and those who cancelled it were told. No cancelled or late job is delivered, and a job gives way only to a newer one of
+//! its key, so the last change of a key always runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,17 @@ pub struct Ends {
     pub last_states: BTreeMap<usize, String>,
     /// The jobs that have a dead letter then.
     pub dead: BTreeSet<usize>,
+    /// The cancelled jobs whose reasons say that the group has ended them.
+    pub own_ends: BTreeMap<usize, OwnEnd>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum OwnEnd {
+    Expired,
+    /// The successor is `None` if its append was not acknowledged.
+    Replaced {
+        by: Option<usize>,
+    },
 }
 
 #[derive(Debug)]
@@ -37,7 +49,46 @@ pub fn check(history: &History, ends: &Ends) -> Vec<String> {
         Some(format!("one outcome: job {job} is {state} at the end, but {wrong}"))
     });
     let deliveries = ends.cancellations.iter().filter_map(|it| late_delivery(history, it));
-    deliveries.chain(outcomes).collect()
+    let own_ends = ends.own_ends.iter().filter_map(|(job, end)| wrong_end(history, *job, *end));
+    let expired = (0..history.jobs.len()).filter_map(|job| expired_delivery(history, job));
+    deliveries
+        .chain(outcomes)
+        .chain(own_ends)
+        .chain(expired)
+        .chain(super::saves::check(&history.saves, |replied_ms, seen_ms| {
+            replied_ms + SLACK_MS < seen_ms && !history.has_fault_in(&(seen_ms..seen_ms))
+        }))
+        .collect()
+}
+
+fn wrong_end(history: &History, number: usize, end: OwnEnd) -> Option<String> {
+    let job = &history.jobs[number];
+    let wrong = match end {
+        _ if !job.deliveries.is_empty() => "a worker has begun it",
+        OwnEnd::Expired
+            if history
+                .policies_in(job.sent_ms..u64::MAX)
+                .all(|it| it.start_within_ms.is_none()) =>
+        {
+            "it had no deadline"
+        }
+        OwnEnd::Replaced { by: Some(by) } if by < number || history.jobs[by].key != job.key => {
+            "that is no newer job of its key"
+        }
+        OwnEnd::Expired | OwnEnd::Replaced { .. } => return None,
+    };
+    Some(format!("own end: job {number} is {end:?}, but {wrong}"))
+}
+
+fn expired_delivery(history: &History, number: usize) -> Option<String> {
+    let job = &history.jobs[number];
+    let at_ms = history.deliveries_of(job).next()?.at_ms;
+    let waits = job.sent_ms..at_ms;
+    let limits: Option<Vec<u64>> =
+        history.policies_in(waits.clone()).map(|it| it.start_within_ms).collect();
+    let is_late = at_ms > job.added_ms? + limits?.into_iter().max()? + 2 * SLACK_MS;
+    (is_late && !history.has_fault_in(&waits))
+        .then(|| format!("late: job {number} is first delivered after {waits:?}"))
 }
 
 fn late_delivery(history: &History, cancellation: &Cancellation) -> Option<String> {
@@ -90,7 +141,12 @@ fn contradiction(
             "it has no dead letter",
         ),
         (state == "done" && !sent_acknowledgement, "nobody has acknowledged it"),
-        (state == "cancelled" && cancellations().next().is_none(), "nobody has cancelled it"),
+        (
+            state == "cancelled"
+                && cancellations().next().is_none()
+                && !ends.own_ends.contains_key(&number),
+            "nobody has cancelled it",
+        ),
         (state == "unknown" && !history.may_be_trimmed(job, u64::MAX), "it was not trimmed"),
         (!matches!(state, "done" | "dead" | "cancelled" | "unknown"), "the group has no job left"),
     ];

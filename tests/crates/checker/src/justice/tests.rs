@@ -12,6 +12,7 @@ fn just_history() -> History {
         pending_max: Some(1),
         is_fair: true,
         has_keys: true,
+        start_within_ms: None,
     };
     let mut history = History {
         holders: vec![Holder { life: 0, is_call: true, open: 0..100_000 }],
@@ -139,4 +140,35 @@ fn an_outcome_must_agree_with_the_replies_and_a_cancelled_job_stays_undelivered(
     assert!(violations(2050, "unknown", ["done", "unknown"]).contains("not trimmed"));
     assert!(violations(1000, "retrying", ["done", "cancelled"]).contains("is delivered at 2000"));
     assert!(violations(2050, "waiting", ["done", "cancelled"]).contains("is delivered at 2000"));
+}
+
+#[test]
+fn wrong_saved_values_late_deliveries_and_wrong_successors_are_found() {
+    use outcomes::{Ends, OwnEnd};
+    use saves::{Attempt, Sighting};
+    let found = |own_end: Option<OwnEnd>, change: &dyn Fn(&mut History)| {
+        let mut history = just_history();
+        change(&mut history);
+        outcomes::check(
+            &history,
+            &Ends { own_ends: own_end.map(|it| (1, it)).into_iter().collect(), ..Ends::default() },
+        )
+        .concat()
+    };
+    let saving = |is_accepted, value| {
+        found(None, &|history| {
+            history.saves.attempts.push(Attempt { job: 0, reply: Some((1050, is_accepted)) });
+            history.saves.sightings.push(Sighting { job: 0, at_ms: 3000, value });
+        })
+    };
+    assert_eq!(saving(true, Some(0)) + &saving(false, None), "");
+    assert!(saving(false, Some(0)).contains("was refused"));
+    assert!(saving(true, None).contains("was confirmed"));
+    assert!(
+        found(None, &|it| it.policies[0].1.start_within_ms = Some(500)).contains("late: job 1")
+    );
+    assert!(found(Some(OwnEnd::Expired), &|_| {}).contains("has begun it"));
+    let undelivered = |history: &mut History| history.jobs[1].deliveries.clear();
+    assert!(found(Some(OwnEnd::Expired), &undelivered).contains("no deadline"));
+    assert!(found(Some(OwnEnd::Replaced { by: Some(0) }), &undelivered).contains("no newer job"));
 }

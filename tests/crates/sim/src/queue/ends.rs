@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base::Entropy;
-use checker::justice::outcomes::{Cancellation, Ends};
+use checker::justice::outcomes::{Cancellation, Ends, OwnEnd};
 use resp::Value;
 
 use super::world::{GROUP, STREAM, World};
@@ -32,14 +32,26 @@ pub(super) async fn read(
     let dead = dead_letters.iter().map(|id| world.history.lock().dead_letters[id].job).collect();
     let mut ends = Ends { cancellations, dead, ..Ends::default() };
     let ids = world.ids.lock().clone();
-    for (job, id) in ids {
+    for (job, id) in ids.clone() {
         let reply = world.ask(&[&format!("XGROUP STATE {STREAM} {GROUP} {id}")]).await;
         ends.last_states
             .insert(job, reply.as_ref().and_then(state_in).expect("there are no faults"));
+        let own_end = match reply.as_ref().and_then(|it| member(it, "reason")).unwrap_or_default() {
+            "expired" => Some(OwnEnd::Expired),
+            reason => reason
+                .strip_prefix("replaced by ")
+                .map(|by| OwnEnd::Replaced { by: ids.iter().find(|it| it.1 == by).map(|it| it.0) }),
+        };
+        ends.own_ends.extend(own_end.map(|end| (job, end)));
     }
     ends
 }
 
 fn state_in(reply: &Value) -> Option<String> {
-    Some(reply.as_items()?.get(1)?.as_text()?.to_owned())
+    member(reply, "state").map(str::to_owned)
+}
+
+/// A text in the reply of XGROUP STATE.
+pub(super) fn member<'a>(reply: &'a Value, name: &str) -> Option<&'a str> {
+    reply.as_items()?.chunks(2).find(|pair| pair[0].as_text() == Some(name))?[1].as_text()
 }

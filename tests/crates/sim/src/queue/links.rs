@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use weir_proto::v1::groups_server::Groups;
 use weir_proto::v1::{self, Action};
 
+use super::ends::member;
 use super::world::{ACK_WAITS_MS, GROUP, STREAM, World};
 use crate::connection::{call_node, grpc_request};
 
@@ -87,15 +88,11 @@ impl Recorder {
     /// Returns the number of deliveries.
     fn record_tokens(&self, deliveries: Vec<v1::Delivery>, told_ms: u64) -> u32 {
         let count = deliveries.len() as u32;
-        for v1::Delivery { entry, token, deliveries } in deliveries {
-            let number =
-                entry.and_then(|it| str::from_utf8(&it.fields[0].value).ok()?.parse().ok());
-            self.record(
-                number.expect("a job has a number"),
-                Some(deliveries),
-                told_ms,
-                Receipt::Token(token),
-            );
+        for v1::Delivery { entry, token, deliveries, saved } in deliveries {
+            let number = |bytes: &[u8]| str::from_utf8(bytes).ok()?.parse().ok();
+            let job = entry.and_then(|it| number(&it.fields[0].value)).expect("a job has a number");
+            self.world.note_value(job, saved.map(|it| number(&it).expect("a value is a number")));
+            self.record(job, Some(deliveries), told_ms, Receipt::Token(token));
         }
         count
     }
@@ -213,7 +210,7 @@ impl Link {
 
 /// Sends a settlement or an extension to one node after the other, until one answers.
 pub(super) async fn settle(world: &World, delivery: &Received, action: Action) {
-    if action != Action::Extend {
+    if !matches!(action, Action::Extend | Action::Save) {
         let now_ms = world.now_ms();
         world.trace.note(format_args!("job {}: {action:?}", delivery.job));
         let mut history = world.history.lock();
@@ -225,15 +222,25 @@ pub(super) async fn settle(world: &World, delivery: &Received, action: Action) {
     let began_ms = world.now_ms();
     loop {
         let sent_ms = world.now_ms();
-        let Ok(Some(is_done)) = timeout(ATTEMPT, attempt(world, &delivery.receipt, action)).await
+        let value = (action == Action::Save).then(|| world.begin_save(delivery.job));
+        let Ok(Some(is_done)) =
+            timeout(ATTEMPT, attempt(world, &delivery.receipt, action, value)).await
         else {
             // As in real clients, the pauses grow during an outage.
             world.sleep_below(20 + ((sent_ms - began_ms) / 4).min(PAUSE_MS_MAX)).await;
             continue;
         };
+        if let Some(value) = value {
+            world.history.lock().saves.attempts[value].reply = Some((world.now_ms(), is_done));
+            if !is_done {
+                look_at_value(world, delivery.job).await;
+            }
+        }
         let mut history = world.history.lock();
         match action {
-            Action::Extend if is_done => history.deliveries[delivery.place].extend(sent_ms),
+            Action::Extend | Action::Save if is_done => {
+                history.deliveries[delivery.place].extend(sent_ms)
+            }
             Action::Ack if is_done => history.jobs[delivery.job].finished_ms = Some(world.now_ms()),
             _ => {}
         }
@@ -241,8 +248,21 @@ pub(super) async fn settle(world: &World, delivery: &Received, action: Action) {
     }
 }
 
-/// Whether the delivery was still the worker's; `None` without an answer.
-async fn attempt(world: &World, receipt: &Receipt, action: Action) -> Option<bool> {
+async fn look_at_value(world: &World, job: usize) {
+    let Some((_, id)) = world.ids.lock().iter().find(|it| it.0 == job).cloned() else { return };
+    let reply = world.ask(&[&format!("XGROUP STATE {STREAM} {GROUP} {id}")]).await;
+    if let Some(value) = reply.and_then(|it| member(&it, "saved")?.parse().ok()) {
+        world.note_value(job, Some(value));
+    }
+}
+
+/// Whether the delivery was still the worker's; `None` without an answer. `value` is that of a save.
+async fn attempt(
+    world: &World,
+    receipt: &Receipt,
+    action: Action,
+    value: Option<usize>,
+) -> Option<bool> {
     let snooze_ms = || world.one_of(&[0, 1, 1, 50]);
     match receipt {
         Receipt::Token(token) => {
@@ -250,6 +270,7 @@ async fn attempt(world: &World, receipt: &Receipt, action: Action) -> Option<boo
                 token: token.clone(),
                 action: action.into(),
                 delay_ms: (action == Action::Release).then(snooze_ms),
+                saved: value.map(|it| it.to_string().into()),
                 ..Default::default()
             };
             let request = v1::SettleRequest {
@@ -268,6 +289,7 @@ async fn attempt(world: &World, receipt: &Receipt, action: Action) -> Option<boo
             let request = match action {
                 Action::Ack => format!("XACK {STREAM} {GROUP} {id}"),
                 Action::Extend => format!("XEXTEND {STREAM} {GROUP} {holder} IDS 1 {id}"),
+                Action::Save => format!("XGROUP SAVE {STREAM} {GROUP} {holder} {id} {}", value?),
                 Action::Release => {
                     format!("XNACK {STREAM} {GROUP} SILENT IDS 1 {id} DELAY {}", snooze_ms())
                 }

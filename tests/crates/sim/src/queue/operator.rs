@@ -62,6 +62,7 @@ impl Operator {
             pending_max: None,
             is_fair: false,
             has_keys: false,
+            start_within_ms: None,
         };
         self.set_policy(policy, "").await;
         let deadline = Instant::now() + FINISH_TIMEOUT;
@@ -105,23 +106,36 @@ impl Operator {
             pending_max: world.one_of(&[None, None, Some(2), Some(10)]),
             is_fair: keys.starts_with("FAIRBY"),
             has_keys: !keys.is_empty(),
+            start_within_ms: world
+                .has_outcomes()
+                .then(|| world.one_of(&[None, Some(1000)]))
+                .flatten(),
         };
         let delays = world.one_of(&["", "", "BACKOFF 0,500", "BACKOFF 2000 JITTER 20"]);
         let rate = world.one_of(&["", "", "RATE 10 500"]);
         // The keys 1 to 5 are levels, and all others count as 3.
         let may_have_levels = world.has_outcomes() && !keys.starts_with("ORDERBY");
         let levels = if may_have_levels { world.one_of(&["", "PRIORITYBY key"]) } else { "" };
-        self.set_policy(policy, &format!("{keys} {levels} {delays} {rate} MAXBACKLOG 150")).await;
+        let may_replace =
+            world.has_outcomes() && keys.starts_with("ORDERBY") && policy.start_within_ms.is_none();
+        let replacing =
+            if may_replace { world.one_of(&["", "NEWESTWINS", "NEWESTWINS"]) } else { "" };
+        self.set_policy(
+            policy,
+            &format!("{keys} {levels} {replacing} {delays} {rate} MAXBACKLOG 150"),
+        )
+        .await;
     }
 
     async fn set_policy(&self, policy: Policy, others: &str) {
         let option =
             |name, value: Option<u64>| value.map(|it| format!("{name} {it}")).unwrap_or_default();
         let request = format!(
-            "XGROUP SETPOLICY {STREAM} {GROUP} ACKWAIT {} DEADLETTER {DEAD_LETTERS} {} {} {} {others}",
+            "XGROUP SETPOLICY {STREAM} {GROUP} ACKWAIT {} DEADLETTER {DEAD_LETTERS} {} {} {} {} {others}",
             policy.ack_wait_ms,
             option("MAXDELIVER", policy.deliveries_max),
             option("MAXPENDING", policy.pending_max),
+            option("STARTWITHIN", policy.start_within_ms),
             option("KEEPOUTCOMES", self.world.has_outcomes().then_some(86_400_000)),
         );
         self.world.trace.note(&request);

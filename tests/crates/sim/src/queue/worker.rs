@@ -82,6 +82,10 @@ async fn handle(world: &World, delivery: Received) -> Worker {
     let work_ms = match behaviour {
         Behaviour::Hangs => {
             sleep(Duration::from_millis(delivery.told_ms + 1000)).await;
+            if world.has_outcomes() {
+                // By now another worker may have the job.
+                links::settle(world, &delivery, Action::Save).await;
+            }
             return Worker::Lives;
         }
         Behaviour::Slow => ACK_WAITS_MS[1],
@@ -107,7 +111,8 @@ async fn handle(world: &World, delivery: Received) -> Worker {
     let extend = async {
         loop {
             sleep(Duration::from_millis(delivery.told_ms / 3)).await;
-            links::settle(world, &delivery, Action::Extend).await;
+            let action = if world.has_outcomes() { Action::Save } else { Action::Extend };
+            links::settle(world, &delivery, action).await;
         }
     };
     tokio::select! {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base::{Entropy, SeededEntropy};
+use checker::justice::saves::{Attempt, Sighting};
 use checker::justice::{History, Job};
 use parking_lot::Mutex;
 use resp::Value;
@@ -118,6 +119,17 @@ impl World {
     pub(super) async fn keep_workers_busy(&self) {
         self.burst.notify_one();
         self.sleep_below(60).await;
+    }
+
+    /// Returns the value that this attempt saves.
+    pub(super) fn begin_save(&self, job: usize) -> usize {
+        let attempts = &mut self.history.lock().saves.attempts;
+        attempts.push(Attempt { job, reply: None });
+        attempts.len() - 1
+    }
+
+    pub(super) fn note_value(&self, job: usize, value: Option<usize>) {
+        self.history.lock().saves.sightings.push(Sighting { job, at_ms: self.now_ms(), value });
     }
 
     pub(super) fn any_process(&self) -> Process {

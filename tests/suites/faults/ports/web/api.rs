@@ -116,7 +116,7 @@ fn the_examples_of_the_manual_print_what_it_shows() {
     let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/http.md");
     let manual = fs::read_to_string(manual).unwrap();
     let examples = examples(&manual);
-    assert_eq!(examples.len(), 7);
+    assert_eq!(examples.len(), 8);
 
     let mut id = String::new();
     for (script, shown) in examples {

@@ -3,7 +3,7 @@
 use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 
-use super::forms::Console;
+use super::forms::{Console, confirmed};
 use super::{Running, curl, curl_command};
 
 /// The target of the first link with this text.
@@ -122,4 +122,25 @@ fn lists_name_why_groups_wait_and_are_not_cut_before_a_users_rights_apply() {
             );
         }
     }
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn the_jobs_of_a_selection_are_listed_cancelled_and_redriven_by_those_who_may() {
+    let mut console = Console::start();
+    console.ask_all(["XGROUP SAVE s g ann 1-0 halfway", "XADD s 3-0 n 3", "XADD s 4-0 n 4"]);
+    let page = console.assert_shows("jobs?key=s&group=g", "halfway");
+    assert_eq!(page.matches("<td class=\"id\">").count(), 3, "{page}");
+    let form = "action=cancel-jobs&key=s&group=g&state=waiting";
+    assert_eq!(console.post_as("viewer:v", form).0, 403);
+    console.assert_says("action=cancel-jobs&key=s&group=g", 400, "needs a state");
+
+    let question = console.assert_says(form, 202, "2 jobs");
+    console.client.ask("XADD s 5-0 n 5");
+    console.assert_says(&confirmed(&question), 200, "2 jobs");
+    let page = console.assert_shows("jobs?key=s&group=g&state=waiting", ">5-0<");
+    assert_eq!(page.matches("<td class=\"id\">").count(), 1, "{page}");
+
+    console.confirm("action=redrive-jobs&key=s&group=g&state=dead&having=n", "No job was found");
+    console.assert_shows("jobs?key=s&group=g&state=retrying", ">2-0<");
 }

@@ -28,7 +28,7 @@ const MEANWHILE: [&str; 3] = [
 ];
 
 /// Each form, with the counts of its preview. `None` for one that asks nothing.
-const CASES: [(&str, Option<&[&str]>); 32] = [
+const CASES: [(&str, Option<&[&str]>); 34] = [
     ("create&key=new", None),
     ("create-group&key=signups&group=new&end=1", None),
     (r#"append&key=new&fields={"n":1}"#, None),
@@ -61,6 +61,8 @@ const CASES: [(&str, Option<&[&str]>); 32] = [
     ("dismiss&key=signups&group=plain&consumer=bob", Some(&["2 jobs"])),
     ("acknowledge&key=signups&group=crm&id=31-0&id=40-0", Some(&["1 job"])),
     ("cancel&key=signups&group=crm&id=35-0", Some(&["1 job"])),
+    ("cancel-jobs&key=signups&group=crm&state=waiting", Some(&["9 jobs"])),
+    ("redrive-jobs&key=signups&group=crm&state=dead", Some(&["30 dead letters"])),
 ];
 
 /// The groups whose jobs are counted.

@@ -55,6 +55,34 @@ fn a_delayed_webhook_is_fetched_retried_and_given_up() {
 
 #[test]
 #[ignore = "needs curl"]
+fn a_job_is_found_by_its_key_shows_its_saved_value_and_is_cancelled() {
+    let (cluster, api) = one_node("");
+    api.send("put", GROUP, &json!({ "policy": { "ack_wait_ms": 0 } }), &[]).ok();
+    cluster.client(0).ask("XGROUP SETPOLICY a/b g KEEPOUTCOMES 3600000");
+    let id =
+        api.send("post", ENTRIES, &json!({ "n": 1 }), &["-H", "Idempotency-Key: 7"]).ok()["id"]
+            .take();
+    let job = |query: &str| api.get(&format!("{GROUP}/job?idempotency_key=7{query}"), &[]).ok();
+    let delivery = next_delivery(&api);
+    let running = job("");
+    assert_eq!((&running["id"], &running["state"]), (&id, &json!("running")));
+
+    let save = json!({ "settlements": [{ "token": delivery["token"], "action": "SAVE", "saved": { "page": 2 } }] });
+    assert_eq!(post(&api, "settle", &save).ok()["results"], json!(["SETTLED"]));
+    let changed = job(&format!("&wait_ms=300000&seen_version={}", running["version"]));
+    assert_eq!(changed["saved"], json!({ "page": 2 }));
+
+    assert_eq!(
+        post(&api, "cancel", &json!({ "id": id, "reason": "gone" })).ok()["state"],
+        "running"
+    );
+    assert_eq!(post(&api, "settle", &save).ok()["results"], json!(["NOT_YOURS"]));
+    assert_eq!(job("&wait_ms=300000")["reason"], "gone");
+    post(&api, "cancel", &json!({})).assert_refused(400, "BAD_PARAMETER");
+}
+
+#[test]
+#[ignore = "needs curl"]
 fn a_workers_slip_is_refused_with_its_cause() {
     let (cluster, api) = one_node("");
     let fetch = json!({ "consumer": "sh" });

@@ -48,7 +48,7 @@ fn host_of(number: &str) -> String {
 
 /// Whether an event is one that every scenario must expect.
 fn is_of_note(verb: &str) -> bool {
-    !["warned", "logged", "returned", "following"].contains(&verb)
+    !["warned", "logged", "returned", "following", "watched"].contains(&verb)
 }
 
 impl<'a> Play<'a> {

@@ -45,7 +45,7 @@ impl Data {
                     budget.charge(&run.origin, applied.cost_bytes + applied.work_bytes);
                     if let Some(events) = events {
                         events.extend(applied.events);
-                        events.extend(applied.ended_jobs.into_iter().map(Event::JobsEnded));
+                        events.extend(applied.job_events);
                     }
                     applied.reply
                 }

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::event::{EndedJobs, Event};
+use streams::event::{Event, NamedJobs};
 
 /// The stream, the id and the group of a job, and the id of a wait for it. The job's id comes before its group, since a trim
 /// or a deletion names no group.
@@ -27,9 +27,9 @@ impl ByJob {
     }
 
     /// The waits for these jobs.
-    pub(super) fn of_ended<'a>(&'a self, ended: &'a EndedJobs) -> impl Iterator<Item = u64> + 'a {
-        let all = ended.ids.iter().flat_map(|id| self.within(&ended.key, *id..=*id));
-        all.filter(|(group, _)| ended.group.as_ref().is_none_or(|it| it == *group))
+    pub(super) fn of_named<'a>(&'a self, jobs: &'a NamedJobs) -> impl Iterator<Item = u64> + 'a {
+        let all = jobs.ids.iter().flat_map(|id| self.within(&jobs.key, *id..=*id));
+        all.filter(|(group, _)| jobs.group.as_ref().is_none_or(|it| it == *group))
             .map(|(_, wait)| wait)
     }
 
@@ -47,6 +47,7 @@ impl ByJob {
                 Event::Added { .. }
                 | Event::Deleted { .. }
                 | Event::JobsEnded(_)
+                | Event::JobsChanged(_)
                 | Event::Released { .. }
                 | Event::ConsumerCreated { .. }
                 | Event::ConsumerDeleted { .. }
@@ -86,9 +87,9 @@ mod tests {
         waits.insert(&key, &other, job(7), 20_007);
         waits.insert(&other, &group, job(7), 30_007);
 
-        let ended = |group| EndedJobs { key: key.clone(), group, ids: vec![job(7), job(9)] };
-        assert_eq!(Vec::from_iter(waits.of_ended(&ended(Some(group.clone())))), [7, 9]);
-        assert_eq!(Vec::from_iter(waits.of_ended(&ended(None))), [7, 20_007, 9]);
+        let ended = |group| NamedJobs { key: key.clone(), group, ids: vec![job(7), job(9)] };
+        assert_eq!(Vec::from_iter(waits.of_named(&ended(Some(group.clone())))), [7, 9]);
+        assert_eq!(Vec::from_iter(waits.of_named(&ended(None))), [7, 20_007, 9]);
 
         let to_check = |events: &[Event]| waits.to_check(events, |_| Some(job(2)));
         let busy = [

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use replica::machine::data::EventReceiver;
 use shard_api::{Wait, Wake};
 use streams::event::Event;
-use streams::query::Query;
 use tokio::sync::oneshot;
 
 use super::by_job::ByJob;
@@ -63,11 +62,12 @@ impl OwnWaits {
     }
 
     pub(super) fn add(&mut self, id: u64, sleeper: Sleeper) {
-        match &sleeper.wait.query {
-            Query::Jobs { key, group, ids } => {
+        let query = &sleeper.wait.query;
+        match query.named_jobs() {
+            Some((key, group, ids)) => {
                 ids.iter().for_each(|job| self.by_job.insert(key, group, *job, id));
             }
-            read => self.by_key.extend(read.keys().map(|key| (key.clone(), id))),
+            None => self.by_key.extend(query.keys().map(|key| (key.clone(), id))),
         }
         self.by_id.insert(id, sleeper);
         // Before the state is checked, so that no event is missed in between.
@@ -77,12 +77,13 @@ impl OwnWaits {
 
     pub(super) fn remove(&mut self, id: u64) -> Option<Sleeper> {
         let sleeper = self.by_id.remove(&id)?;
-        match &sleeper.wait.query {
-            Query::Jobs { key, group, ids } => {
+        let query = &sleeper.wait.query;
+        match query.named_jobs() {
+            Some((key, group, ids)) => {
                 ids.iter().for_each(|job| self.by_job.remove(key, group, *job, id));
             }
-            read => {
-                for key in read.keys() {
+            None => {
+                for key in query.keys() {
                     self.by_key.remove(&(key.clone(), id));
                 }
             }
@@ -114,11 +115,17 @@ impl OwnWaits {
     }
 
     fn follow_jobs(&mut self, events: &[Event]) {
+        let mut changed = BTreeSet::new();
         for event in events {
-            if let Event::JobsEnded(ended) = event {
-                self.wake(self.by_job.of_ended(ended).collect());
+            match event {
+                Event::JobsEnded(jobs) => self.wake(self.by_job.of_named(jobs).collect()),
+                Event::JobsChanged(jobs) => changed.extend(self.by_job.of_named(jobs)),
+                _ => {}
             }
         }
+        // A later event may have woken some of these. Of the others, only watches are ready.
+        changed.retain(|id| self.by_id.contains_key(id));
+        self.wake_ready(changed);
         let trimmed = |key: &Bytes| self.group.replica.with(|it| it.state().trimmed_up_to(key));
         self.wake_ready(self.by_job.to_check(events, trimmed));
     }

@@ -166,7 +166,7 @@ impl Subscriptions {
     }
 
     fn wait_at_leader(&mut self, id: u64, wait: Wait, woken: oneshot::Sender<Wake>) {
-        if matches!(wait.query, Query::Jobs { .. }) {
+        if wait.query.named_jobs().is_some() {
             return drop(woken.send(Wake::Hint));
         }
         self.sleepers.insert(id, woken);

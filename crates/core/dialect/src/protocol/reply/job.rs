@@ -1,18 +1,57 @@
 //! The reply of XGROUP STATE and XGROUP CANCEL: a map with the job's `state`, and what is known in that state.
 
+use bytes::Bytes;
 use resp::Writer;
-use streams::jobs::{End, JobResult, JobState, JobStates, WaitsFor};
+use streams::delivery::Settled;
+use streams::jobs::{End, Job, JobResult, JobState, JobStates, WaitsFor};
 
 use super::values::{bulk_or_null, id, number_or_null};
 
 /// Writes the first of the states. These commands name one job.
-pub(super) fn write(out: &mut Writer<'_>, jobs: &JobStates) {
+pub(super) fn write_first(out: &mut Writer<'_>, jobs: &JobStates) {
     let Some(state) = jobs.states.first() else { return out.null() };
+    let saved = jobs.progress.first().and_then(|it| it.saved.as_ref());
+    write(out, state, jobs.keeps_outcomes, saved, 0);
+}
+
+/// Writes a job that was named by IDMP or asked for with SEEN. It also has its `id` and its `version`.
+pub(super) fn write_named(out: &mut Writer<'_>, job: &Job) {
+    write(out, &job.state, job.keeps_outcomes, job.progress.saved.as_ref(), 2);
+    out.bulk("id");
+    match job.id {
+        Some(found) => id(out, found),
+        None => out.null(),
+    }
+    number_or_null(out, "version", job.progress.version);
+}
+
+/// Writes the reply of XGROUP SAVE. A worker goes on unless it is 0.
+pub(super) fn write_saved(out: &mut Writer<'_>, results: &[Settled]) {
+    out.integer(match results.first() {
+        Some(Settled::Done) => 1,
+        Some(Settled::NotSaved) => 2,
+        Some(Settled::NotYours | Settled::Parked) | None => 0,
+    });
+}
+
+/// Begins a map, to which the caller must add `more_count` pairs.
+fn write(
+    out: &mut Writer<'_>,
+    state: &JobState,
+    keeps_outcomes: bool,
+    saved: Option<&Bytes>,
+    more_count: usize,
+) {
     let begin = |out: &mut Writer<'_>, details_count: usize| {
-        out.map(details_count + 2);
+        out.map(details_count + 2 + usize::from(saved.is_some()) + more_count);
         text(out, "state", state.name().as_bytes());
     };
     match state {
+        JobState::Scheduled { name, due_in_ms } => {
+            begin(out, 2);
+            text(out, "name", name);
+            number_or_null(out, "due-in", Some(*due_in_ms));
+        }
         JobState::Waiting(cause) => {
             begin(out, 2);
             text(out, "waits-for", cause.name().as_bytes());
@@ -56,7 +95,8 @@ pub(super) fn write(out: &mut Writer<'_>, jobs: &JobStates) {
         }
         JobState::Unknown => begin(out, 0),
     }
-    flag(out, "keeps-outcomes", jobs.keeps_outcomes);
+    flag(out, "keeps-outcomes", keeps_outcomes);
+    saved.into_iter().for_each(|value| text(out, "saved", value));
 }
 
 fn text(out: &mut Writer<'_>, name: &str, value: &[u8]) {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::{Appends, CollectionCommand, DeliveryCommand, Nack, Step, Trim};
 use crate::api::delivery::{Action, Token};
+use crate::api::jobs::JobName;
 use crate::api::key::ExpireTime;
 use crate::api::policy::{Policy, PolicyPatch, RedriveRange, Retention};
 use crate::api::restore::Piece;
@@ -39,7 +40,7 @@ pub(crate) enum Reads<'a> {
     /// What a retention removes below an id.
     Retained(&'a Retention, &'a EntryId),
     Delivered(&'a DeliveryCommand),
-    /// These entries, and those whose ordering keys the group doesn't know yet.
+    /// These entries, those whose ordering keys the group doesn't know yet, and the late ones ahead of it.
     Due {
         group: &'a Bytes,
         ids: &'a [EntryId],
@@ -47,13 +48,16 @@ pub(crate) enum Reads<'a> {
     /// Those of these entries that become dead letters.
     Released(&'a [EntryId]),
     /// The entry of a group's job, and the dead letters among which it may be.
-    Cancelled(&'a Bytes, EntryId),
+    Cancelled(&'a Bytes, &'a JobName),
     Settled(&'a [(Token, Action)]),
     /// Dead letters, and the entries that they came from.
     Redriven(&'a Bytes, &'a [EntryId]),
     RedrivenRange(&'a RedriveRange),
-    /// The entry at which a group stands.
-    Position(&'a Bytes),
+    /// The entry at which a group stands, and the last one that is late by a new STARTWITHIN.
+    Position {
+        group: &'a Bytes,
+        start_within_ms: Option<u64>,
+    },
     /// The entry to which a group moves, if it has MAXBACKLOG.
     Seek(&'a Bytes, &'a EntryId),
     Steps(&'a [Step]),
@@ -76,7 +80,9 @@ pub(crate) enum Adds<'a> {
     Redriven(usize),
     /// Up to so many jobs end, and a group with KEEPOUTCOMES records that.
     Outcomes(&'a Bytes, usize),
-    /// Outcomes, reasons and dead letters.
+    /// The saved value that the command carries. The leader's restriction keeps it from being stored.
+    Saved,
+    /// Outcomes, reasons, saved values and dead letters.
     Settled(&'a Bytes, &'a [(Token, Action)]),
     /// Reasons and dead letters, and with FORCE pending entries.
     Released(&'a Nack),

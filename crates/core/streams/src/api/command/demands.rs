@@ -7,7 +7,7 @@ use super::costs::Adds;
 use super::{Command, Step};
 use crate::api::command::costs::Member;
 use crate::api::command::{AutoClaim, Claim, DeliveryCommand, Producer};
-use crate::api::delivery::Fetch;
+use crate::api::delivery::{Action, Fetch};
 use crate::api::read::ReadFrom;
 use crate::api::scripting::{Effect, Script};
 
@@ -32,6 +32,7 @@ impl Command {
             Adds::Nothing
             | Adds::Appends
             | Adds::Outcomes(..)
+            | Adds::Saved
             | Adds::Settled(..)
             | Adds::Released(_)
             | Adds::Upkeep(..)
@@ -54,6 +55,15 @@ impl Command {
             Adds::Group { key, group } => visit(Demand::Group { key, group }),
             Adds::Consumer(member) => visit(Demand::Consumer(member)),
             Adds::Delivered(command) => command.visit_demands(visit),
+        }
+    }
+
+    pub(crate) fn saves_value(&self) -> bool {
+        match self.costs().adds {
+            Adds::Settled(_, settlements) => {
+                settlements.iter().any(|(_, it)| matches!(it, Action::Save(_)))
+            }
+            adds => matches!(adds, Adds::Saved),
         }
     }
 

@@ -10,11 +10,11 @@ use crate::api::defaults::Defaults;
 use crate::api::delivery::{Action, Fetch, Token};
 use crate::api::erasure::Erasure;
 use crate::api::id::StreamNumber;
-use crate::api::jobs::JobResult;
+use crate::api::jobs::{JobName, JobResult};
 use crate::api::key::{ExpireCondition, ExpireTime};
 use crate::api::list::MoveItem;
 use crate::api::lost::LostBlocks;
-use crate::api::policy::{Policy, PolicyPatch, RedriveRange, Retention};
+use crate::api::policy::{Policy, PolicyPatch, RedriveOptions, RedriveRange, Retention};
 use crate::api::read::ReadGroup;
 use crate::api::restore::Piece;
 use crate::api::schedule::{CronTime, Schedule};
@@ -124,7 +124,10 @@ pub enum SettlementCommand {
     /// XGROUP COMPLETE: acknowledges one entry. A group with KEEPOUTCOMES keeps the result.
     Complete { key: Bytes, group: Bytes, id: EntryId, result: JobResult },
     /// XGROUP CANCEL: ends a job that is open or dead. The reply has the state in which it was before.
-    Cancel { key: Bytes, group: Bytes, id: EntryId, reason: Bytes },
+    Cancel { key: Bytes, group: Bytes, job: JobName, reason: Bytes },
+    /// XGROUP SAVE: as XEXTEND for one job, which also gets a new saved value. The reply has one
+    /// [`Settled`](crate::delivery::Settled).
+    Save { key: Bytes, group: Bytes, consumer: Bytes, id: EntryId, value: Bytes },
     /// Frees the keys that cancelled jobs still keep, if their workers have been silent for `min_idle_ms`. With a
     /// `consumer`, only those of its jobs. The reply is their number.
     FreeKeys { key: Bytes, group: Bytes, consumer: Option<Bytes>, min_idle_ms: u64 },
@@ -137,7 +140,7 @@ pub enum SettlementCommand {
     Settle { key: Bytes, group: Bytes, settlements: Vec<(Token, Action)> },
     /// XGROUP REDRIVE: the dead letters with these ids become pending again in the groups that gave
     /// them up.
-    Redrive { key: Bytes, ids: Vec<EntryId>, add_missing: bool },
+    Redrive { key: Bytes, ids: Vec<EntryId>, options: RedriveOptions },
     /// Redrives the dead letters in a range of ids: they become pending again in the groups that gave them up.
     RedriveRange(RedriveRange),
 }

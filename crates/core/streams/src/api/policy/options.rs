@@ -115,6 +115,12 @@ options! {
         KeepOutcomes, "KEEPOUTCOMES", "keep-outcomes", Range::Millis, Jobs;
     /// Retention and idle time may remove jobs that the group has yet to finish.
     no_protect: bool => NoProtect, "NOPROTECT", "no-protect", Range::Flag, NoProtect;
+    /// A job that no worker has begun within this time after the time in its id ends as cancelled.
+    start_within_ms: Option<u64> =>
+        StartWithin, "STARTWITHIN", "start-within", Range::Millis, SelfEndingJobs;
+    /// Of the waiting jobs with the same ORDERBY value, only the newest stays. The others end as cancelled.
+    newest_wins: bool =>
+        NewestWins, "NEWESTWINS", "newest-wins", Range::Flag, SelfEndingJobs, needs OrderBy;
 }
 
 /// The description of one policy option: its names, its allowed values and its requirements.

@@ -79,6 +79,13 @@ impl Query {
                     .with(group)
                     .with_list(ids)
             }
+            Self::Job { key, group, job, .. } => {
+                let ids = self.named_jobs().map_or(&[][..], |(.., ids)| ids);
+                reads(Feature::JobsByRequest, One(key), QueryReads::Jobs { group, ids })
+                    .on_followers()
+                    .with(group)
+                    .with_list(job)
+            }
             Self::Tokens { key, group, tokens } => {
                 reads(Released, One(key), Little).on_followers().with(group).with_list(tokens)
             }

@@ -2,12 +2,12 @@
 //! now, then those ahead of the group. An entry ahead whose key is taken becomes blocked.
 //!
 //! With FAIRBY or PRIORITYBY the steps are swapped: every entry ahead becomes blocked, and then the keys take
-//! turns. In its turn a key delivers a retry, if it has one that is due.
+//! turns. In its turn a key delivers a retry, if it has one that is due. NEWESTWINS looks ahead in the same way.
 //!
 //! After a change of its fields, a group must read the keys of its unfinished jobs again, and delivers nothing new until it
 //! has. While memory is short, it reads only the first few keys, and delivers among those.
 //!
-//! Any group that has cancelled jobs ahead of it reads this way, too, and passes over them.
+//! Any group that has cancelled or late jobs ahead of it reads this way, too, and passes over them.
 
 use base::EntryId;
 
@@ -23,6 +23,7 @@ use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::BlockBudget;
 
 use super::super::claim::admits_entry;
+use super::outdated::Replacement;
 use super::retries::Retried;
 use super::{Delivered, ReadingConsumer, first_delivery};
 
@@ -34,6 +35,8 @@ struct OrderedRead<'a> {
     /// How many more entries the read may look at without delivering them.
     scans_left: u64,
     blocks: BlockBudget,
+    /// With NEWESTWINS, the blocked jobs behind which the read has put a later one with the same key.
+    followed: Vec<EntryId>,
 }
 
 impl ReadingConsumer<'_> {
@@ -59,6 +62,7 @@ impl ReadingConsumer<'_> {
             entries_max,
             scans_left: scans_max - scans,
             blocks,
+            followed: Vec::new(),
         };
         if self.group.has_unknown_keys() {
             if !self.may_look_ahead {
@@ -66,6 +70,8 @@ impl ReadingConsumer<'_> {
             }
         } else if self.group.is_fair() {
             self.deliver_in_turns(&mut progress)?;
+        } else if self.group.has_newest_wins() {
+            self.deliver_newest(&mut progress)?;
         } else {
             self.deliver_ready(&mut progress)?;
             if self.group.order_mut().ready_count() == 0 {
@@ -103,7 +109,8 @@ impl ReadingConsumer<'_> {
         self.deliver_ready(progress)
     }
 
-    fn deliver_in_turns(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
+    /// Blocks the next entries ahead of the group. Returns the jobs that those follow.
+    fn look_ahead(&mut self, progress: &OrderedRead<'_>) -> Result<Vec<EntryId>, Fault> {
         // The search has its own budget, so that it leaves some for the delivery.
         let mut search = OrderedRead {
             delivered: Vec::new(),
@@ -111,9 +118,28 @@ impl ReadingConsumer<'_> {
                 .scans_left
                 .max(progress.entries_max.min(FAIR_SCAN_MAX / self.streams as u64)),
             blocks: BlockBudget::of_streams(self.streams),
+            followed: Vec::new(),
             ..*progress
         };
         self.read_ahead(&mut search)?;
+        Ok(search.followed)
+    }
+
+    fn deliver_newest(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
+        // A job that this budget doesn't reach is replaced when its turn comes.
+        let mut blocks = BlockBudget::of_streams(self.streams);
+        for id in self.look_ahead(progress)? {
+            if !admits_entry(self.stream, self.blocks, id, &mut blocks)?
+                || self.replace_if_outdated(id, &mut blocks)? == Replacement::Undecided
+            {
+                break;
+            }
+        }
+        self.deliver_ready(progress)
+    }
+
+    fn deliver_in_turns(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
+        self.look_ahead(progress)?;
         if self.stream.last_live_id() > self.group.meta.last_id
             && self.group.may_block()
             && self.intake.blocked > 0
@@ -132,6 +158,8 @@ impl ReadingConsumer<'_> {
 
     /// Delivers blocked entries whose keys are free, and retries whose turn has come.
     fn deliver_ready(&mut self, progress: &mut OrderedRead<'_>) -> Result<(), Fault> {
+        // A budget of its own, so that the first job of a read gets a decision whatever its size.
+        let mut successors = BlockBudget::of_streams(self.streams);
         while self.may_go_on(progress)
             && let Some(id) = self.next_ready(progress)
             && admits_entry(self.stream, self.blocks, id, &mut progress.blocks)?
@@ -157,8 +185,17 @@ impl ReadingConsumer<'_> {
                 progress.scans_left -= 1;
                 continue;
             }
-            if !self.admit(id, 0)? {
-                break;
+            if self.expire_if_late(id) {
+                progress.scans_left -= 1;
+                continue;
+            }
+            match self.replace_if_outdated(id, &mut successors)? {
+                Replacement::Done => {
+                    progress.scans_left -= 1;
+                    continue;
+                }
+                Replacement::None if self.admit(id, 0)? => {}
+                Replacement::None | Replacement::Undecided => break,
             }
             self.group.order_mut().end_turn();
             if progress.read.no_ack {
@@ -245,7 +282,7 @@ impl ReadingConsumer<'_> {
                 self.may_read_ahead(progress)
             })?;
         }
-        self.move_past(&passed);
+        self.stream.move_past(self.group, &passed);
         self.keys_read += passed.len();
         Ok(())
     }
@@ -269,13 +306,20 @@ impl ReadingConsumer<'_> {
             progress.scans_left -= u64::from(!self.passes_cancelled_freely());
             return true;
         }
+        if self.expire_if_late(id) {
+            progress.scans_left -= 1;
+            return true;
+        }
         if self.group.has_invalid_level(entry) {
             self.group.warn(ObstacleKind::InvalidLevel, id, self.now_ms);
         }
         let key = self.group.key_of(entry);
-        if self.group.is_fair() || self.group.order_mut().is_taken(key) {
+        if self.group.has_newest_wins() {
+            progress.followed.extend(self.group.order_mut().blocked_from_newest(key).next());
+        }
+        if self.group.looks_ahead() || self.group.order_mut().is_taken(key) {
             // The entry may be pending already, if the group was moved back. It starts anew.
-            self.group.drop_pending(id);
+            self.group.put_back(self.rules, id);
             self.group.order_mut().insert(id, key, Stage::Blocked);
             self.intake.blocked -= 1;
             progress.scans_left -= 1;

@@ -111,7 +111,7 @@ impl ReadingConsumer<'_> {
             // The entry comes again as a new one. If it stayed pending, it could fill MAXPENDING, and
             // the group would never reach it.
             if self.group.waits_for_pending() {
-                self.group.drop_pending(id);
+                self.group.put_back(self.rules, id);
             }
             return Ok(Retried::Removed);
         }

@@ -249,6 +249,15 @@ impl Order {
         matches!(key, Key::Hash(hash) if self.queues.contains_key(&hash))
     }
 
+    /// The blocked entries of a key, the newest first.
+    pub(crate) fn blocked_from_newest(&self, key: Key) -> impl Iterator<Item = EntryId> {
+        let queue = match key {
+            Key::Hash(hash) => self.queues.get(&hash),
+            Key::Unknown | Key::Missing => None,
+        };
+        queue.into_iter().flat_map(|queue| queue.blocked.iter().rev())
+    }
+
     /// The pending entries that hold back blocked entries, in descending order of how many they hold back.
     pub(crate) fn blocking(&self) -> impl Iterator<Item = Blocking> {
         self.blocking.iter().filter_map(|&(Reverse(count), pending)| {

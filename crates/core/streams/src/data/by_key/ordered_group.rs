@@ -22,6 +22,9 @@ use crate::data::groups::claim_order::RetryTurn;
 use crate::data::groups::group::Group;
 use crate::data::groups::pending::Pending;
 
+/// The most jobs that the search for a successor examines. Behind more redriven jobs than that, a job is not replaced.
+const SUCCESSORS_EXAMINED_MAX: usize = 100;
+
 impl Group {
     /// The field of ORDERBY or FAIRBY.
     pub(crate) fn order_field(&self) -> Option<&Bytes> {
@@ -52,6 +55,24 @@ impl Group {
         self.discipline().takes_turns()
     }
 
+    pub(crate) fn has_newest_wins(&self) -> bool {
+        self.meta.policy.as_ref().is_some_and(|policy| policy.newest_wins)
+    }
+
+    /// Whether a read blocks the entries ahead of the group before it chooses among them.
+    pub(crate) fn looks_ahead(&self) -> bool {
+        self.is_fair() || self.has_newest_wins()
+    }
+
+    /// With NEWESTWINS, the newest blocked job whose key has the same hash as that of the blocked job `id`, if that is a
+    /// later one. A job that has begun before neither is replaced nor replaces: a redrive may have appended it anew.
+    pub(crate) fn successor_of(&self, id: EntryId) -> Option<EntryId> {
+        let order =
+            self.order.as_ref().filter(|_| self.has_newest_wins() && !self.has_begun(id))?;
+        let later = order.blocked_from_newest(*order.keys.get(&id)?).take_while(|it| *it > id);
+        later.take(SUCCESSORS_EXAMINED_MAX).find(|it| !self.has_begun(*it))
+    }
+
     /// The key of an entry that has this value in the ORDERBY or FAIRBY field. With FAIRBY, a missing
     /// value counts as an empty one, so that entries without the field take turns too.
     pub(crate) fn key_for(&self, value: Option<&[u8]>) -> Key {
@@ -75,6 +96,7 @@ impl Group {
     pub(crate) fn skip_blocked(&mut self) {
         let blocked = self.blocked_within(&(EntryId::MIN..=EntryId::MAX));
         self.order_mut().remove_blocked(&blocked);
+        blocked.into_iter().for_each(|id| self.unmark(id));
     }
 
     /// Whether reads must use the group's `Order`: the group has keys, or still has blocked
@@ -158,6 +180,10 @@ impl Group {
         }
         if let Some(first_passed) = before.next() {
             self.order_pending_from(first_passed);
+            self.unmark_unread(&(first_passed..=last_id));
+        }
+        if last_id < self.meta.unexamined_from {
+            self.meta.change().unexamined_from = last_id;
         }
     }
 

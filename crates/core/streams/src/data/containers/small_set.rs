@@ -22,7 +22,7 @@ impl<T: Ord + Copy> SmallSet<T> {
         }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = T> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = T> {
         let others = match self {
             Self::Many(items) => Some(items.iter().skip(1)),
             Self::Empty | Self::One(_) => None,

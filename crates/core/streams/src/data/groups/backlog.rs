@@ -133,6 +133,27 @@ impl Stream {
         }
     }
 
+    /// Moves a group, which was taken out of the stream, past the entries that follow its position.
+    pub(crate) fn move_past(&self, group: &mut Group, ids: &[EntryId]) {
+        let first = self.first_id();
+        let mut read = group.meta.entries_read;
+        let mut last = group.meta.last_id;
+        for id in ids {
+            read = match read {
+                Some(count) if last >= first && !self.has_tombstone_from(last) => {
+                    Some(count.saturating_add(1))
+                }
+                _ => self.added_up_to(*id),
+            };
+            last = *id;
+        }
+        if !ids.is_empty() {
+            group.meta.change().entries_read = read;
+            group.meta.change().last_id = last;
+            group.lower_ahead_count(ids.len() as u64);
+        }
+    }
+
     /// Recounts the entries after a group's position, after the group got MAXBACKLOG or its position was
     /// set. Does nothing for a group without MAXBACKLOG.
     pub(crate) fn recount_ahead(&mut self, blocks: &dyn Blocks, name: &[u8]) -> Result<(), Fault> {
@@ -148,7 +169,7 @@ impl Stream {
     }
 
     /// The number of entries after an id. Reads at most the page and the block that contain it.
-    fn count_after(&self, blocks: &dyn Blocks, id: EntryId) -> Result<u64, Fault> {
+    pub(super) fn count_after(&self, blocks: &dyn Blocks, id: EntryId) -> Result<u64, Fault> {
         let mut count = 0;
         let mut walk = self.walk_from(id);
         while let Some(section) = walk.next() {

@@ -28,6 +28,7 @@ impl Group {
             .has_same_keys(self.meta.policy.as_deref().unwrap_or(&none));
         let had_jitter = self.has_jitter();
         self.meta.change().policy = policy;
+        self.meta.change().unexamined_from = EntryId::MIN;
         if self.has_jitter() != had_jitter {
             self.sort_claim_order();
         }
@@ -56,7 +57,7 @@ impl Group {
     /// The feature that a cluster must support to hold this group's own record, given that every group
     /// needs `at_least`.
     pub(crate) fn feature(&self, at_least: Feature) -> Feature {
-        let of_state = if self.meta.reopened.is_some() {
+        let of_state = if self.meta.reopened.is_some() || self.meta.saves_or_expires() {
             Feature::RulesV18
         } else if self.meta.owes_round {
             Feature::RulesV15

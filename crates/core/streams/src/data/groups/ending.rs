@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::cancelling::Remembered;
 use super::group::Group;
+use crate::api::activity::Activity;
 use crate::api::jobs::{End, JobResult};
 use crate::api::rules::Rules;
 
@@ -25,6 +26,12 @@ pub(crate) enum Ending {
         reason: Bytes,
         remembered: Remembered,
     },
+    /// STARTWITHIN is over for a job that is blocked, or that the group is passing.
+    Expired,
+    /// NEWESTWINS drops a blocked job for a later one.
+    Replaced {
+        by: EntryId,
+    },
 }
 
 /// What follows from the ends of jobs, outside their group. One value collects the effects of a whole command.
@@ -32,6 +39,8 @@ pub(crate) enum Ending {
 #[must_use]
 pub(crate) struct Effects {
     pub(crate) ended_count: usize,
+    /// The jobs that have ended by themselves.
+    pub(crate) activity: Activity,
     /// The outcomes to record. Empty unless the group keeps outcomes.
     pub(crate) outcomes: BTreeMap<EntryId, End>,
     /// Whether blocked readers may get more now: a key, a place under MAXPENDING or a `Consume` call is free.
@@ -39,22 +48,22 @@ pub(crate) struct Effects {
 }
 
 impl Group {
-    /// The effects of a read that has delivered the jobs `handed_out` with NOACK.
+    /// Adds the effects of a read that has delivered the jobs `handed_out` with NOACK.
     pub(crate) fn end_read(
         &mut self,
         rules: Rules,
         now_ms: u64,
         handed_out: impl Iterator<Item = EntryId>,
-    ) -> Effects {
+        effects: &mut Effects,
+    ) {
         // The read may have dropped a pending entry, which frees its key and its room.
-        let mut effects = Effects { wakes_readers: self.waits_for_pending(), ..Effects::default() };
+        effects.wakes_readers |= self.waits_for_pending();
         for id in handed_out {
             // With CLAIM, the read may also have delivered entries that stay pending.
             if self.pending.get(&id).is_none() {
-                self.end_job(rules, now_ms, id, Ending::HandedOut, &mut effects);
+                self.end_job(rules, now_ms, id, Ending::HandedOut, effects);
             }
         }
-        effects
     }
 
     /// Takes a job out of the group, frees its key, and adds what follows from that to `effects`. Returns whether the
@@ -90,11 +99,28 @@ impl Group {
                 effects.wakes_readers = true;
                 End::Cancelled { reason }
             }
+            Ending::Expired => {
+                self.drop_blocked(id, effects);
+                effects.activity.expired += 1;
+                End::Cancelled { reason: Bytes::from_static(b"expired") }
+            }
+            Ending::Replaced { by } => {
+                self.drop_blocked(id, effects);
+                effects.activity.replaced += 1;
+                End::Cancelled { reason: format!("replaced by {by}").into() }
+            }
         };
+        self.unmark(id);
         effects.ended_count += 1;
         if self.meta.outcomes.is_some() {
             effects.outcomes.insert(id, end);
         }
         true
+    }
+
+    fn drop_blocked(&mut self, id: EntryId, effects: &mut Effects) {
+        self.order.iter_mut().for_each(|order| order.remove_blocked(&[id]));
+        // A group at its limit of blocked jobs can now read further.
+        effects.wakes_readers |= self.has_keys();
     }
 }

@@ -26,6 +26,7 @@ use super::claim_order::{ClaimOrder, DeliveryCount};
 use super::deadlines::Deadlines;
 use super::dormant::Dormant;
 use super::grace::Grace;
+use super::marks::Marks;
 use super::pending::{ConsumerNumber, Ownership, Pending};
 use super::reasons::Reasons;
 use super::reopened::Reopened;
@@ -135,6 +136,17 @@ pub(crate) struct GroupMeta {
     pub(crate) outcomes: Option<ListNumber>,
     /// The jobs that seeks have reopened. `None` is the same as none.
     pub(crate) reopened: Option<Box<Reopened>>,
+    /// The list in the stream's timetable that has the saved values of the group's jobs, from its first save on.
+    pub(crate) saved_values: Option<ListNumber>,
+    /// With STARTWITHIN, no blocked job before this id expires any more.
+    pub(crate) unexamined_from: EntryId,
+}
+
+impl GroupMeta {
+    /// Whether the fields for saved values and for STARTWITHIN are in use.
+    pub(crate) fn saves_or_expires(&self) -> bool {
+        self.saved_values.is_some() || self.unexamined_from > EntryId::MIN
+    }
 }
 
 /// A consumer group.
@@ -164,6 +176,8 @@ pub(crate) struct Group {
     pub(crate) reasons: Option<Box<Reasons>>,
     /// `None` is the same as no cancelled jobs.
     pub(crate) cancelled: Option<Box<Cancelled>>,
+    /// `None` is the same as no marks.
+    pub(crate) marks: Option<Box<Marks>>,
     pub(crate) warnings: Option<Box<Warnings>>,
     /// The group's memory usage as included in the stream's total; `None` if the group may have changed since
     /// it was measured.
@@ -385,7 +399,11 @@ impl Group {
     /// Rebuilds the group's derived state after it was loaded from a checkpoint. Returns `false` if the
     /// loaded parts contradict each other.
     pub(crate) fn link(&mut self) -> bool {
-        self.link_pending() && self.fits_cancelled() && self.link_order() && self.link_reasons()
+        self.link_pending()
+            && self.fits_cancelled()
+            && self.link_order()
+            && self.link_reasons()
+            && self.fits_marks()
     }
 
     /// Removes the name of a consumer, whose pending entries [`Group::give_back`] then releases.

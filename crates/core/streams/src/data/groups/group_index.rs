@@ -54,8 +54,7 @@ impl Criterion {
         let has_policy = group.meta.policy.is_some();
         let has_blocked = group.blocked_count() > 0;
         // Removals from the stream concern these entries in any group.
-        let has_marked = has_blocked || group.cancelled_count() > 0;
-        let is_waiting = !group.meta.leaving.is_empty() || group.meta.paused_until_ms.is_some();
+        let has_marked = has_blocked || group.cancelled_count() > 0 || group.marks_count() > 0;
         match self {
             Self::Position => Some(group.meta.last_id),
             Self::Unfinished => group.first_unfinished(),
@@ -68,13 +67,28 @@ impl Criterion {
             }
             Self::Affected => (has_marked || has_policy && !is_overrun(group, floor))
                 .then(|| first_needed(group, floor))?,
-            Self::Upkeep => (has_policy || has_marked || is_waiting).then_some(EntryId::MIN),
-            Self::Busy => (has_policy && group.pending.len() > 0
-                || group.has_cancelled_runs()
-                || group.has_unknown_keys()
-                || is_waiting)
-                .then_some(EntryId::MIN),
+            Self::Upkeep => {
+                (has_policy || has_marked || group.is_waiting()).then_some(EntryId::MIN)
+            }
+            Self::Busy => {
+                (group.is_busy() || group.start_within_ms().is_some()).then_some(EntryId::MIN)
+            }
         }
+    }
+}
+
+impl Group {
+    /// Whether anything can fall due in the group, even if its stream has no entry that it has yet to read.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.meta.policy.is_some() && self.pending.len() > 0
+            || self.has_cancelled_runs()
+            || self.has_unknown_keys()
+            || self.has_stale_values()
+            || self.is_waiting()
+    }
+
+    fn is_waiting(&self) -> bool {
+        !self.meta.leaving.is_empty() || self.meta.paused_until_ms.is_some()
     }
 }
 
@@ -91,6 +105,7 @@ fn is_overrun(group: &Group, floor: EntryId) -> bool {
         && group.meta.last_id < floor
         && group.blocked_count() == 0
         && group.cancelled_count() == 0
+        && group.marks_count() == 0
         && group.first_unfinished_from(floor).is_none()
 }
 

@@ -19,6 +19,8 @@ impl Stream {
             group.assert_owned();
             group.assert_ordered();
             assert!(group.fits_cancelled(), "a cancelled job is pending, or is not where it was");
+            assert!(group.fits_marks(), "a mark outlives its job");
+            self.assert_saved(group);
         }
         for criterion in [
             Criterion::Position,
@@ -30,6 +32,13 @@ impl Stream {
             let least = self.groups.values().filter_map(|it| criterion.of(it, EntryId::MIN)).min();
             assert_eq!(self.least(criterion), least, "the index of groups, by {criterion:?}");
         }
+    }
+
+    /// The list of a group's saved values has as many as its marks name.
+    fn assert_saved(&self, group: &Group) {
+        let list = self.timetable.as_ref().zip(group.meta.saved_values);
+        let stored_count = list.map_or(0, |(timetable, list)| timetable.outcomes.count_in(list));
+        assert_eq!(stored_count, group.saved_count() + group.stale_values().count() as u64);
     }
 }
 

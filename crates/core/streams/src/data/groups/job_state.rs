@@ -1,17 +1,21 @@
 //! Tells the state of one job. What the group has now comes before an outcome.
 
+use std::num::NonZeroU64;
+
 use base::EntryId;
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::cancelled::Exclusion;
 use super::group::Group;
 use super::pending::Pending;
 use crate::api::delivery::cut_reason;
 use crate::api::error::Fault;
-use crate::api::jobs::{End, JobState, WaitsFor};
+use crate::api::jobs::{End, JobState, Progress, WaitsFor};
 use crate::api::policy::Fate;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
+use crate::data::containers::checksum::hash_of;
 use crate::data::stream::Stream;
 
 impl Stream {
@@ -51,6 +55,23 @@ impl Stream {
         Ok(self.outcome(blocks, group, now_ms, id)?.unwrap_or(JobState::Unknown))
     }
 
+    /// The version and the saved value of a job in this state.
+    pub(crate) fn progress(
+        &self,
+        blocks: &dyn Blocks,
+        group: &Group,
+        id: EntryId,
+        state: &JobState,
+    ) -> Result<Progress, Fault> {
+        if !state.is_open() {
+            return Ok(Progress::default());
+        }
+        Ok(Progress {
+            version: Some(group.version(id, state)),
+            saved: self.saved_value(blocks, group, id)?,
+        })
+    }
+
     /// The greatest id up to which the stream has no entry, and will get none.
     pub(crate) fn trimmed_up_to(&self) -> EntryId {
         match self.meta.length {
@@ -73,6 +94,23 @@ impl Stream {
 }
 
 impl Group {
+    /// The version of a job that is open.
+    pub(crate) fn version_of_open(&self, rules: Rules, now_ms: u64, id: EntryId) -> u64 {
+        let pending = self.pending.get(&id).map(|it| self.state_of_pending(rules, now_ms, id, it));
+        self.version(id, &pending.unwrap_or(JobState::Waiting(WaitsFor::Turn)))
+    }
+
+    /// Uses only what is in memory, so that a replica can check its watches without a read.
+    fn version(&self, id: EntryId, state: &JobState) -> u64 {
+        let pending = self.pending.get(&id);
+        version_of([
+            xxh3_64(state.name().as_bytes()),
+            pending.map_or(0, Pending::deliveries),
+            pending.and_then(Pending::token).map_or(0, NonZeroU64::get),
+            self.last_save(id).map_or(0, |it| it.count),
+        ])
+    }
+
     fn state_of_pending(
         &self,
         rules: Rules,
@@ -111,4 +149,9 @@ impl Group {
             None => WaitsFor::Turn,
         }
     }
+}
+
+/// A version is never 0, which a client sends before it has seen any. It has 48 bits, so JavaScript keeps it exact.
+pub(crate) fn version_of<const N: usize>(numbers: [u64; N]) -> u64 {
+    hash_of(numbers) >> 16 | 1
 }

@@ -9,6 +9,7 @@ use crate::api::jobs::JobState;
 use crate::data::blocks::block::Blocks;
 use crate::data::stream::Stream;
 use crate::data::timetable::outcome::{Age, ListNumber};
+use crate::data::timetable::outcomes::FOR_EVER_MS;
 
 impl Group {
     pub(crate) fn keep_outcomes_ms(&self) -> Option<u64> {
@@ -48,9 +49,10 @@ impl Stream {
             return;
         }
         let first_id = self.first_id();
+        // A position beyond the end of the stream has passed over no later job.
+        let last = last.min(self.last_live_id());
         let sequence_next = self.timetable.as_ref().map(|it| it.parts.number_next);
         if let Some(group) = self.group_mut(name)
-            && (group.meta.outcomes.is_some() || group.meta.last_dead_letter.is_some())
             && let Some(first) = group.meta.last_id.next()
             && let ids = (first.max(first_id)..=last)
             && !ids.is_empty()
@@ -82,6 +84,11 @@ impl Stream {
                 .outcomes
                 .into_iter()
                 .for_each(|list| timetable.outcomes.keep(list, group.keep_outcomes_ms()));
+            group
+                .meta
+                .saved_values
+                .into_iter()
+                .for_each(|list| timetable.outcomes.keep(list, Some(FOR_EVER_MS)));
         }
         timetable.outcomes.lists().all(|(_, list)| list.by_job.len() == list.by_age.len())
     }

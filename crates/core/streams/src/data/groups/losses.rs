@@ -71,6 +71,7 @@ impl Group {
     /// Removes blocked entries that the stream no longer has.
     pub(crate) fn lose_blocked(&mut self, ids: &[EntryId]) {
         self.order.iter_mut().for_each(|order| order.remove_blocked(ids));
+        ids.iter().for_each(|id| self.unmark(*id));
         if self.meta.policy.is_some() {
             self.add_lost(ids.len() as u64);
         }
@@ -157,11 +158,13 @@ impl Stream {
         let affected = affected.filter(|(_, group)| {
             group.has_unfinished_between(*ids.start(), *ids.end())
                 || group.cancelled_ahead_within(ids) > 0
+                || group.has_marks_within(ids)
         });
         for name in Vec::from_iter(affected.map(|(name, _)| name.clone())) {
             let Some(group) = self.group_mut(&name) else { continue };
             group.lose_blocked(&group.blocked_within(ids));
             group.forget_cancelled_within(ids);
+            group.unmark_unread(ids);
             if losses == Losses::Marked && group.meta.policy.is_some() {
                 group.mark_removed(ids);
             }

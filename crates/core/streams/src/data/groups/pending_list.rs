@@ -96,7 +96,10 @@ impl Group {
             }
         } else {
             self.pending.retain(|_, pending| pending.owner() != Some(owner));
-            ids.iter().for_each(|id| self.drop_reason(*id));
+            for id in ids {
+                self.drop_reason(*id);
+                self.unmark(*id);
+            }
             self.index_pending();
         }
     }
@@ -167,6 +170,7 @@ impl Group {
         } else {
             self.free_key(id);
             self.drop_reason(id);
+            self.unmark(id);
         }
     }
 

@@ -1,5 +1,5 @@
-//! `Reopened`: which jobs of a group its seeks have reopened. Their outcomes are void, and their earlier dead letters may
-//! still exist. A seek back may reopen a million jobs, and removing
+//! `Reopened`: which jobs of a group its seeks have reopened. Their outcomes are void, their earlier dead letters may
+//! still exist, and they don't expire. A seek back may reopen a million jobs, and removing
 //! their outcomes would take seconds. So the group notes the range of ids, and the void outcomes expire like any other.
 
 use std::ops::RangeInclusive;
@@ -17,7 +17,7 @@ pub(crate) struct Seek {
     pub(crate) sequence: u64,
 }
 
-/// The seeks back of a group that keeps outcomes or has made a dead letter, the oldest first.
+/// The seeks back of a group, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reopened(pub(crate) Vec<Seek>);
 
@@ -36,6 +36,23 @@ impl Reopened {
 
     pub(crate) fn covers(&self, id: EntryId) -> bool {
         self.0.iter().any(|seek| seek.ids.contains(&id))
+    }
+
+    /// The parts of a range of ids that no seek has reopened, in order.
+    pub(crate) fn gaps_within(
+        mut self,
+        ids: RangeInclusive<EntryId>,
+    ) -> Vec<RangeInclusive<EntryId>> {
+        self.0.sort_unstable_by_key(|seek| *seek.ids.start());
+        let (mut first, last) = ids.into_inner();
+        let mut gaps = Vec::new();
+        for seek in self.0 {
+            gaps.push(first..=last.min(seek.ids.start().saturating_previous()));
+            first = first.max(seek.ids.end().next().unwrap_or(EntryId::MAX));
+        }
+        gaps.push(first..=last);
+        gaps.retain(|gap| !gap.is_empty());
+        gaps
     }
 
     /// Notes that the outcomes from before these seeks are gone.

@@ -16,7 +16,6 @@ use super::parts::{PartRef, Parts};
 use crate::api::error::Fault;
 use crate::api::jobs::{End, JobResult};
 use crate::api::limits::OUTCOME_INLINE_BYTES_MAX;
-use crate::api::rules::{Behaviour, Rules};
 use crate::data::blocks::block::Blocks;
 use crate::encoding::primitives::{Decoder, Put};
 
@@ -45,6 +44,15 @@ const FORMS: [Form; 5] =
 enum Text {
     Inline(Bytes),
     Apart(PartRef),
+}
+
+/// The kind of part that a long text gets.
+#[derive(Clone, Copy)]
+pub(crate) enum LongTexts {
+    /// It stays in the store.
+    Stored,
+    /// It may go to the archive, which suits only texts that leave in the order in which they came.
+    Archivable,
 }
 
 /// When a job has ended. The order of its fields is that of the keys by age.
@@ -96,7 +104,7 @@ impl Age {
 
 impl Record {
     /// Adds a long text to `parts`.
-    pub(super) fn new(parts: &mut Parts, rules: Rules, age: Age, end: &End) -> Self {
+    pub(super) fn new(parts: &mut Parts, long_texts: LongTexts, age: Age, end: &End) -> Self {
         let form = match end {
             End::Done(JobResult::None) => Form::Done,
             End::Done(JobResult::Value(_)) => Form::WithResult,
@@ -107,10 +115,9 @@ impl Record {
         let text = match end.text().cloned().unwrap_or_default() {
             short if short.len() <= OUTCOME_INLINE_BYTES_MAX => Text::Inline(short),
             long => {
-                let add = if rules.has(Behaviour::ArchivedTexts) {
-                    Parts::add_archivable
-                } else {
-                    Parts::add
+                let add = match long_texts {
+                    LongTexts::Archivable => Parts::add_archivable,
+                    LongTexts::Stored => Parts::add,
                 };
                 Text::Apart(add(parts, [&TEXT_HEADER, &long[..]].concat().into()))
             }
@@ -132,12 +139,16 @@ impl Record {
     }
 
     /// Fetches a long text.
-    pub(super) fn end(&self, parts: &Parts, blocks: &dyn Blocks) -> Result<End, Fault> {
-        let text = match &self.text {
+    pub(crate) fn text(&self, parts: &Parts, blocks: &dyn Blocks) -> Result<Bytes, Fault> {
+        Ok(match &self.text {
             // A copy, so that a reply doesn't keep the whole page in memory.
             Text::Inline(text) => Bytes::copy_from_slice(text),
             Text::Apart(part) => parts.get(blocks, *part)?.slice(TEXT_HEADER.len()..),
-        };
+        })
+    }
+
+    pub(super) fn end(&self, parts: &Parts, blocks: &dyn Blocks) -> Result<End, Fault> {
+        let text = self.text(parts, blocks)?;
         Ok(match self.form {
             Form::Done => End::DONE,
             Form::WithResult => End::Done(JobResult::Value(text)),

@@ -6,19 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::EntryId;
 
 use super::map::{Change, PagedMap};
-use super::outcome::{Age, ListNumber, Record, job_key};
+use super::outcome::{Age, ListNumber, LongTexts, Record, job_key};
 use super::page::{self, Kind};
 use super::parts::{PartRef, Parts, damaged};
 use crate::api::error::Fault;
 use crate::api::jobs::End;
-use crate::api::rules::Rules;
 use crate::data::blocks::block::Blocks;
 use crate::data::heap::HeapBytes;
 
 /// For how long expired outcomes are left on disk, so that one command removes many. Nobody sees them meanwhile.
 const SLACK_MS: u64 = 1000;
 
-/// The outcomes of one group.
+/// The time for which a list of saved values keeps them.
+pub(crate) const FOR_EVER_MS: u64 = u64::MAX;
+
+/// The outcomes of one group, or its saved values.
 #[derive(Clone, Debug)]
 pub(crate) struct List {
     pub(crate) by_job: PagedMap,
@@ -39,7 +41,11 @@ impl List {
     /// When the leader should remove the oldest outcome.
     fn due_ms(&self) -> Option<u64> {
         let oldest = Age::of(&self.by_age.pages_from(&[]).next()?.first)?;
-        Some(self.keep_ms.map_or(0, |keep_ms| oldest.ended_ms.saturating_add(keep_ms + SLACK_MS)))
+        Some(
+            self.keep_ms.map_or(0, |keep_ms| {
+                oldest.ended_ms.saturating_add(keep_ms).saturating_add(SLACK_MS)
+            }),
+        )
     }
 
     fn pages_count(&self) -> usize {
@@ -148,7 +154,7 @@ pub(crate) struct Ended<'a> {
     pub(crate) list: ListNumber,
     pub(crate) keep_ms: u64,
     pub(crate) now_ms: u64,
-    pub(crate) rules: Rules,
+    pub(crate) long_texts: LongTexts,
     /// In the order of their ids.
     pub(crate) ends: &'a [(EntryId, End)],
     /// The most outcomes that the list may have afterwards.
@@ -295,12 +301,12 @@ impl Outcomes {
         blocks: &dyn Blocks,
         ended: &Ended<'_>,
     ) -> Result<bool, Fault> {
-        let Ended { list: number, keep_ms, now_ms, rules, ends, count_max } = *ended;
+        let Ended { list: number, keep_ms, now_ms, long_texts, ends, count_max } = *ended;
         let sequence = parts.number_next;
         let record = |(id, end): &(EntryId, End)| {
             Record::new(
                 parts,
-                rules,
+                long_texts,
                 Age { list: number, sequence, ended_ms: now_ms, id: *id },
                 end,
             )

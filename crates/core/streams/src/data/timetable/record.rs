@@ -6,6 +6,7 @@
 //!          given name? | 1 | part number | its size | its checksum u64 LE
 //!          a repeat has 2 | rule behind its name
 //!          with NOOVERLAP, 3 | last appended id? | skipped times follow; a request id has 4
+//!          with MAXWAIT, 5 | time of the first call ms
 //! rule     3 | interval ms; or 4 | cron expression | zone
 //! fields   count | length, bytes of each text
 //! a part with long fields    version 1 u8 | kind 3 u8 | fields
@@ -30,6 +31,7 @@ const APART: u8 = 1;
 const REPEATS: u8 = 2;
 const NO_OVERLAP: u8 = 3;
 const REQUEST: u8 = 4;
+const DEBOUNCE: u8 = 5;
 
 /// A name that the shard makes is this, followed by the position.
 const MADE_PREFIX: &str = "at-";
@@ -45,7 +47,7 @@ pub(crate) struct Record {
     pub(crate) guard: Guard,
 }
 
-/// The condition that keeps a scheduled entry from being appended to the stream too often.
+/// The condition that keeps a scheduled entry from being appended to the stream too often, or too late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Guard {
     None,
@@ -56,6 +58,10 @@ pub(crate) enum Guard {
     },
     /// The entry's name is a request id.
     Request,
+    /// MAXWAIT, with the time at which the first of the entries that have replaced each other was scheduled.
+    Debounce {
+        first_ms: u64,
+    },
 }
 
 /// Where the fields of a scheduled entry are.
@@ -82,6 +88,7 @@ impl Record {
                 let last_id = from.option(Decoder::id)?;
                 (Guard::NoOverlap { last_id, skipped_count: from.number()? }, from.u8()?)
             }
+            DEBOUNCE => (Guard::Debounce { first_ms: from.number()? }, from.u8()?),
             REQUEST => (Guard::Request, from.u8()?),
             place => (Guard::None, place),
         };
@@ -110,6 +117,10 @@ impl Record {
                 to.put_number(skipped_count);
             }
             Guard::Request => to.put_u8(REQUEST),
+            Guard::Debounce { first_ms } => {
+                to.put_u8(DEBOUNCE);
+                to.put_number(first_ms);
+            }
         }
         match &self.fields {
             Fields::Inline(fields) => {
@@ -193,6 +204,7 @@ pub(crate) fn feature_of(part: &Bytes) -> Feature {
         (Guard::None, None) => Feature::Schedules,
         (Guard::None, Some(_)) => Feature::Repeats,
         (Guard::NoOverlap { .. } | Guard::Request, _) => Feature::ScheduleGuards,
+        (Guard::Debounce { .. }, _) => Feature::LongestWaits,
     };
     records.flatten().map(of_record).max_by_key(|it| it.since()).unwrap_or(Feature::Schedules)
 }

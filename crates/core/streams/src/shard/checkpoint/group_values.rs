@@ -1,14 +1,15 @@
 //! A group and its consumers in a checkpoint. Numbers are LEB128.
 //!
 //! ```text
-//! group           1 to 11 | name | last id | entries read? | next consumer number | in 1: its consumers
+//! group           1 to 12 | name | last id | entries read? | next consumer number | in 1: its consumers
 //!                 | from 3 on: policy? | count | number of a deleted consumer ...
 //!                 | from 4 on: lost entries | in 5: the end of its pause, ms
 //!                 | in 6: the end of its pause? | key and id of its last dead letter
 //!                 | from 7 on: the end of its pause? | its last dead letter? | entries ahead
 //!                 | from 8 on: count | stalled call ... | last settlement ms | grace?
 //!                 | from 10 on: owes a round u8 | in 10: the number of its list of outcomes
-//!                 | in 11: that number? | count | (first reopened id | last reopened id | sequence) ...
+//!                 | from 11 on: that number? | count | (first reopened id | last reopened id | sequence) ...
+//!                 | in 12: the number of its list of saved values? | first id that may yet expire
 //!   grace         count | start of an outage, ms ... | end ms
 //!   policy        as in `encoding/policy_values.rs`
 //! consumer chunk  1 | count | consumer ...
@@ -55,9 +56,14 @@ const VERSION_ROUND: u8 = 9;
 const VERSION_OUTCOMES: u8 = 10;
 /// The encoding version of a group whose seeks have reopened jobs.
 const VERSION_REOPENED: u8 = 11;
+/// The encoding version of a group that has saved values, or has ended late jobs that were blocked.
+const VERSION_SAVING: u8 = 12;
 
-pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
-    let version = if group.meta.reopened.is_some() {
+/// The oldest version that has all fields which a group uses.
+fn version_for(group: &Group) -> u8 {
+    if group.meta.saves_or_expires() {
+        VERSION_SAVING
+    } else if group.meta.reopened.is_some() {
         VERSION_REOPENED
     } else if group.meta.outcomes.is_some() {
         VERSION_OUTCOMES
@@ -77,7 +83,11 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
         VERSION_POLICY
     } else {
         VERSION_CHUNKED
-    };
+    }
+}
+
+pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
+    let version = version_for(group);
     let mut to = vec![version];
     to.put_bytes(name);
     to.put_id(group.meta.last_id);
@@ -108,17 +118,20 @@ pub(crate) fn put_group(name: &Bytes, group: &Group) -> Bytes {
         to.put_bool(group.meta.owes_round);
     }
     let list = group.meta.outcomes.map(|it| it.0);
-    if let Some(reopened) = &group.meta.reopened {
+    if version >= VERSION_REOPENED {
         to.put_option(list, Put::put_number);
-        put_reopened(&mut to, reopened);
+        put_reopened(&mut to, group.meta.reopened.as_deref().unwrap_or(&Reopened::default()));
     } else if let Some(list) = list {
         to.put_number(list);
+    }
+    if version >= VERSION_SAVING {
+        put_saving_and_expiry(&mut to, &group.meta);
     }
     Bytes::from(to)
 }
 
 pub(crate) fn read_group(number: GroupNumber, value: &Bytes) -> Result<(Bytes, Group), Fault> {
-    let version = version_of(value, VERSION_REOPENED);
+    let version = version_of(value, VERSION_SAVING);
     Decoder::decode(value, "group", version, |from| {
         let name = from.copied_bytes()?;
         let mut meta = GroupMeta {
@@ -203,7 +216,11 @@ fn read_outcomes(from: &mut Decoder, version: u8, group: &mut GroupMeta) -> Resu
         group.outcomes = Some(ListNumber(from.number()?));
     } else if version >= VERSION_REOPENED {
         group.outcomes = from.option(Decoder::number)?.map(ListNumber);
-        group.reopened = Some(Box::new(read_reopened(from)?));
+        group.reopened = Some(Box::new(read_reopened(from)?)).filter(|it| !it.0.is_empty());
+    }
+    if version >= VERSION_SAVING {
+        group.saved_values = from.option(Decoder::number)?.map(ListNumber);
+        group.unexamined_from = from.id()?;
     }
     let keeps_outcomes = group.policy.as_ref().is_some_and(|it| it.keep_outcomes_ms.is_some());
     if keeps_outcomes == group.outcomes.is_some() {
@@ -211,6 +228,11 @@ fn read_outcomes(from: &mut Decoder, version: u8, group: &mut GroupMeta) -> Resu
     } else {
         Err(from.damaged("list of outcomes"))
     }
+}
+
+pub(super) fn put_saving_and_expiry(to: &mut Vec<u8>, group: &GroupMeta) {
+    to.put_option(group.saved_values.map(|it| it.0), Put::put_number);
+    to.put_id(group.unexamined_from);
 }
 
 pub(super) fn put_reopened(to: &mut Vec<u8>, reopened: &Reopened) {

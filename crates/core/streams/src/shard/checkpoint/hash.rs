@@ -384,7 +384,7 @@ impl Hasher {
         list.iter().take(if is_summed { 1 } else { list.len() })
     }
 
-    /// Hashes the number of a group's list of outcomes, and its cancelled jobs.
+    /// Hashes the numbers of a group's lists, its cancelled jobs and its marks.
     fn jobs(&mut self, group: &Group) {
         if let Some(list) = group.meta.outcomes {
             self.buffer.put_raw(b"outcomes");
@@ -393,6 +393,14 @@ impl Hasher {
         if let Some(reopened) = &group.meta.reopened {
             self.buffer.put_raw(b"reopened");
             super::group_values::put_reopened(&mut self.buffer, reopened);
+        }
+        if group.meta.saves_or_expires() {
+            self.buffer.put_raw(b"saved");
+            super::group_values::put_saving_and_expiry(&mut self.buffer, &group.meta);
+        }
+        if let Some(marks) = group.marks.as_ref().filter(|it| it.by_job.len() > 0) {
+            self.buffer.put_raw(b"marks");
+            self.buffer.put_u64_le(marks.by_job.checksum().0);
         }
         if let Some(cancelled) = group.cancelled.as_ref().filter(|it| it.len() > 0) {
             self.buffer.put_raw(b"cancelled");

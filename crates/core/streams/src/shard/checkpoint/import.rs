@@ -188,8 +188,9 @@ fn is_consistent(key: &Key) -> bool {
                 .iter()
                 .all(|(_, it)| it.token().is_none_or(|it| it.get() < COUNTER_MAX))
     };
-    let numbers =
-        stream.groups.values().flat_map(|it| [Some(it.number.0), it.meta.outcomes.map(|it| it.0)]);
+    let numbers = stream.groups.values().flat_map(|it| {
+        [Some(it.number.0), it.meta.outcomes.map(|it| it.0), it.meta.saved_values.map(|it| it.0)]
+    });
     let lists = stream.timetable.iter().flat_map(|it| it.outcomes.lists());
     are_below(numbers.flatten(), stream.meta.group_next)
         && are_below(lists.map(|(it, _)| it.0), stream.meta.group_next)

@@ -28,7 +28,8 @@ impl Piece {
             Some(
                 PartKey::FingerprintChunk(..)
                 | PartKey::CancelledChunk(..)
-                | PartKey::CancelledRunChunk(..),
+                | PartKey::CancelledRunChunk(..)
+                | PartKey::MarkChunk(..),
             ) => Rules::of(super::export::feature_of_part(name, value).since()),
             _ => Rules::V1,
         };

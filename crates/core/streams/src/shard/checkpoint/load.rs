@@ -166,6 +166,9 @@ impl Loader {
             PartKey::CancelledChunk(number, group, chunk) => {
                 load_cancelled(self.group(number, group)?, chunk, value)?
             }
+            PartKey::MarkChunk(number, group, chunk) => {
+                load_marks(self.group(number, group)?, chunk, value)?
+            }
             PartKey::CancelledRunChunk(number, group, chunk) => {
                 load_cancelled_runs(self.group(number, group)?, chunk, value)?
             }
@@ -425,6 +428,12 @@ fn load_cancelled_runs(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(
     let runs = pending_values::read_pending_chunk(value)?;
     let is_in_order = group.cancelled.get_or_insert_default().runs.load(chunk, runs);
     if is_in_order { Ok(()) } else { Err(damaged("chunk of cancelled runs out of order")) }
+}
+
+fn load_marks(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {
+    let marks = order_values::read_mark_chunk(value)?;
+    let is_in_order = group.marks.get_or_insert_default().load(chunk, marks);
+    if is_in_order { Ok(()) } else { Err(damaged("chunk of marks out of order")) }
 }
 
 fn load_keys(group: &mut Group, chunk: u64, value: &Bytes) -> Result<(), Fault> {

@@ -1,9 +1,11 @@
-//! The chunks of a group's order, and of the cancelled jobs ahead of it, in a checkpoint. Numbers are LEB128 unless noted otherwise.
+//! The chunks of a group's order, of the cancelled jobs ahead of it and of its marks, in a checkpoint. Numbers are LEB128 unless noted otherwise.
 //!
 //! ```text
 //! key chunk   1 | count | (ms − previous | seq (− previous where ms is the same) | key) ...
 //!   key       0: unknown; 1: missing; 2 | hash u64 LE
 //! cancelled   1 or 2 | count | (ms − previous | seq (− previous where ms is the same) | in 2: is foreign u8) ...
+//! marks       1 | count | (id as above | has begun u8 | value) ...
+//!   value     0: none; 1 | count of saves | (token | number of the save)?; 2: stale
 //! ```
 //! An entry that no pending chunk of the group has is blocked. Cancelled runs are encoded as pending entries are.
 
@@ -14,6 +16,8 @@ use super::values::version_of;
 use crate::api::error::Fault;
 use crate::data::by_key::order::Key;
 use crate::data::groups::cancelled::Exclusion;
+use crate::data::groups::marks::{LastSave, Mark, Value};
+use crate::encoding::Encoded;
 use crate::encoding::primitives::{Decoder, Put};
 
 const VERSION: u8 = 1;
@@ -23,6 +27,10 @@ pub(super) const VERSION_FOREIGN: u8 = 2;
 const UNKNOWN: u8 = 0;
 const MISSING: u8 = 1;
 const HASH: u8 = 2;
+
+const NO_VALUE: u8 = 0;
+const CURRENT_VALUE: u8 = 1;
+const STALE_VALUE: u8 = 2;
 
 pub(super) fn put_key_chunk(chunk: &[(EntryId, Key)]) -> Bytes {
     put_chunk(chunk, VERSION, put_key)
@@ -45,6 +53,36 @@ pub(super) fn read_cancelled_chunk(value: &Bytes) -> Result<Vec<(EntryId, Exclus
     read_chunk(value, "chunk of cancelled jobs", version, |from| {
         let is_foreign = version == VERSION_FOREIGN && from.bool()?;
         Ok(if is_foreign { Exclusion::Foreign } else { Exclusion::Cancelled })
+    })
+}
+
+pub(super) fn put_mark_chunk(chunk: &[(EntryId, Mark)]) -> Bytes {
+    put_chunk(chunk, VERSION, |to, mark| {
+        to.put_bool(mark.has_begun);
+        match mark.value {
+            Value::None => to.put_u8(NO_VALUE),
+            Value::Current(LastSave { count, numbered }) => {
+                to.put_u8(CURRENT_VALUE);
+                to.put_number(count);
+                numbered.put(to);
+            }
+            Value::Stale => to.put_u8(STALE_VALUE),
+        }
+    })
+}
+
+pub(super) fn read_mark_chunk(value: &Bytes) -> Result<Vec<(EntryId, Mark)>, Fault> {
+    read_chunk(value, "chunk of marks", VERSION, |from| {
+        let has_begun = from.bool()?;
+        let value = match from.u8()? {
+            NO_VALUE if has_begun => Value::None,
+            CURRENT_VALUE => {
+                Value::Current(LastSave { count: from.number()?, numbered: Encoded::read(from)? })
+            }
+            STALE_VALUE => Value::Stale,
+            _ => return Err(from.damaged("form of a mark")),
+        };
+        Ok(Mark { has_begun, value })
     })
 }
 

@@ -330,6 +330,11 @@ impl Stream {
             parts.add_chunks(&mut cancelled.runs, key, pending_values::put_pending_chunk);
         }
         group.cancelled.take_if(|cancelled| cancelled.len() == 0);
+        if let Some(marks) = &mut group.marks {
+            let key = |chunk| PartKey::MarkChunk(stream, number, chunk);
+            parts.add_chunks(&mut marks.by_job, key, order_values::put_mark_chunk);
+        }
+        group.marks.take_if(|marks| marks.by_job.len() == 0);
         if is_planted(Bug::CheckpointWithoutPending) {
             return;
         }

@@ -63,6 +63,8 @@ pub(super) fn policy_with(options: &[(PolicyOption, &str)]) -> String {
             Range::Count(most) => most.to_string(),
             Range::Percent => 50.to_string(),
             Range::Millis if option == PolicyOption::KeepOutcomes => 3_600_000.to_string(),
+            // No job is late when the shard is built, and those of the first 5 s are at `NOW`.
+            Range::Millis if option == PolicyOption::StartWithin => BUILT.now_ms.to_string(),
             Range::Millis | Range::Steps => 1000.to_string(),
             Range::Field if option == PolicyOption::PriorityBy => "p".to_owned(),
             Range::Field => field.to_owned(),

@@ -92,6 +92,8 @@ pub(super) const BACKLOGS: &[Backlog] = &[
     ),
     jobs("scheduled and due", "", &["each 1 xschedule s in 500 name nN k a", "later"]),
     jobs("blocked by ORDERBY", "ackwait 1000 orderby k", &[READ_AHEAD]),
+    jobs("blocked by NEWESTWINS", "ackwait 1000 orderby k newestwins", &[READ_AHEAD]),
+    jobs("late", "orderby k startwithin 500", &["each 5000 fetch s g c0 500", "later"]),
     jobs("blocked by FAIRBY", "ackwait 1000 fairby k perkey 2", &[READ_AHEAD]),
     Backlog {
         many: Many::Tenants,

@@ -81,6 +81,9 @@ pub(super) struct Model {
     /// For each dead letter, the id and the values of its job.
     pub(super) letters: BTreeMap<u64, (u64, [Value; 2])>,
     has_made_letter: bool,
+    /// The saved values of open jobs, and of dead letters.
+    pub(super) saved: BTreeMap<u64, u64>,
+    saved_in_letters: BTreeMap<u64, u64>,
     /// The jobs that a seek has reopened while the group kept outcomes, or after its first dead letter.
     reopened: BTreeSet<u64>,
     /// The position of a second group, which has no policy; `None` while it doesn't exist.
@@ -180,6 +183,7 @@ impl Model {
         self.pending.entry(id).and_modify(|it| it.is_in_line = false);
         self.forget_keys_out_of_line();
         self.pending.remove(&id);
+        self.saved_in_letters.extend(self.saved.get(&id).map(|value| (now_ms, *value)));
         self.end(id, "dead", now_ms);
         self.letters.insert(now_ms, (id, self.entries[&id]));
         self.has_made_letter = true;
@@ -323,7 +327,11 @@ impl Model {
     }
 
     /// Forgets what belongs to keys that no longer wait, and to entries that are no longer pending.
-    pub(super) fn end_step(&mut self) {
+    pub(super) fn end_step(&mut self, now_ms: u64) {
+        let saved = std::mem::take(&mut self.saved).into_iter();
+        self.saved = saved
+            .filter(|(id, _)| ["waiting", "running", "retrying"].contains(&self.state(*id, now_ms)))
+            .collect();
         self.forget_keys_out_of_line();
         self.reasons.retain(|id, _| self.pending.contains_key(id));
     }
@@ -414,10 +422,12 @@ impl Model {
             Deleted::Missing
         } else if self.entries.contains_key(&id) {
             self.make_due(id, now_ms);
+            self.restore_value(letter, id);
             Deleted::Done
         } else if add_missing {
             self.entries.insert(now_ms, values);
             self.levels.insert(now_ms, self.levels[&id]);
+            self.restore_value(letter, now_ms);
             if self.rules.has(Behaviour::ReopeningVoidsOutcome) {
                 self.outcomes.remove(&id);
             }
@@ -430,6 +440,11 @@ impl Model {
         };
         self.letters.remove(&letter);
         fate
+    }
+
+    fn restore_value(&mut self, letter: u64, id: u64) {
+        self.saved.remove(&id);
+        self.saved.extend(self.saved_in_letters.get(&letter).map(|value| (id, *value)));
     }
 
     fn make_due(&mut self, id: u64, now_ms: u64) {
@@ -533,6 +548,7 @@ impl Model {
     }
 
     pub(super) fn end(&mut self, id: u64, how: &'static str, now_ms: u64) {
+        self.saved.remove(&id);
         self.outcomes.extend(self.keep_outcomes_ms.map(|_| (id, (how, now_ms))));
     }
 

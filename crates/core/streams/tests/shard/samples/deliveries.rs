@@ -29,7 +29,8 @@ pub(crate) fn queries() -> Vec<Query> {
 }
 
 pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
-    let fetched = |entry: &E| Fetched { entry: entry.clone(), number: 300, deliveries: 2 };
+    let fetched =
+        |entry: &E| Fetched { entry: entry.clone(), number: 300, deliveries: 2, saved: None };
     let page = |query| match state().answer(&NoBlocks, Stamp::default(), &query).unwrap() {
         Reply::StreamPage(page) => Reply::StreamPage(page),
         Reply::GroupPage(page) => Reply::GroupPage(page),

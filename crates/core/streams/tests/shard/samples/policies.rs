@@ -64,7 +64,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::Settlement(SettlementCommand::Redrive {
             key: b("dead"),
             ids: ids.clone(),
-            add_missing: true,
+            options: streams::policy::RedriveOptions { add_missing: true, afresh: false },
         }),
         Command::Group(GroupCommand::Due { key: key.clone(), group, ids }),
         Command::Stream(StreamCommand::Retain { key, retention: retention(), from: id(300, 0) }),

@@ -27,7 +27,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     let query = Query::GroupPage { key: b("s"), from: b(""), count: 10 };
     let answer = state().answer(&NoBlocks, Stamp::default(), &query).unwrap();
     let Reply::GroupPage(page) = answer else { panic!("{answer:?}") };
-    let last = Fetched { entry: entries[0].clone(), number: 300, deliveries: 3 };
+    let last = Fetched { entry: entries[0].clone(), number: 300, deliveries: 3, saved: None };
     vec![
         Reply::GroupPage(page),
         Reply::Fetched { entries: vec![last], ack_wait_ms: None, is_last: true },

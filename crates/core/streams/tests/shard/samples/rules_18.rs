@@ -6,10 +6,11 @@ use streams::CommandRun;
 use streams::ContentHash;
 use streams::command::{Command, Stamp};
 use streams::defaults::PrefixDefaults;
+use streams::delivery::{Fetched, Settled};
 use streams::erasure::{Erasable, Erased, Erasure, ResultsPosition};
 use streams::error::Refusal;
 use streams::forecast::{Assumption, Forecast, Idleness};
-use streams::jobs::{JobState, JobStates};
+use streams::jobs::{Job, JobName, JobRequest, JobState, JobStates, Progress};
 use streams::policy::Retention;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -47,6 +48,17 @@ pub(super) fn commands() -> Vec<Command> {
         "forgetreplies 6",
     ];
     all.extend(erasures.map(command));
+    let of_jobs = [
+        "xsave s g ann 1-2 v",
+        "settle s g 1-2 3 save v 1-2 3 save w number 4",
+        "xcancel s g idmp p 1 reason r",
+        "xredrive dead afresh 1-2",
+        "redrive dead - + addmissing afresh",
+        "xgroup setpolicy s g startwithin 5",
+        "xgroup setpolicy s g orderby k newestwins",
+        "xschedule s in 5 name n maxwait 9 k a",
+    ];
+    all.extend(of_jobs.map(command));
     all
 }
 
@@ -69,8 +81,21 @@ pub(super) fn queries() -> Vec<Query> {
         forecast(Assumption::Policy {
             group: "g".into(),
             keep_outcomes_ms: Some(7),
+            start_within_ms: Some(8),
             protects: true,
         }),
+        Query::Job {
+            key: key(),
+            group: "g".into(),
+            job: JobName::Id(EntryId::new(1, 2)),
+            seen: Some(3),
+        },
+        Query::Job {
+            key: key(),
+            group: "g".into(),
+            job: JobName::Request(JobRequest::new("p".into(), "1".into()).into()),
+            seen: None,
+        },
     ]
 }
 
@@ -86,17 +111,26 @@ fn position() -> ResultsPosition {
     ResultsPosition { group: "g".into(), id: EntryId::new(3, 4) }
 }
 
-pub(super) fn replies<E>() -> [Reply<E>; 9] {
+pub(super) fn replies<E: Clone>(entries: &[E]) -> [Reply<E>; 15] {
     let forecast = Forecast {
         defaults: Some(defaults()),
         entries_count: 4,
         outcomes_count: 5,
+        late_count: 3,
         idleness: Idleness::DeletedIn(6),
         ..Forecast::default()
     };
+    let progress = Progress { version: Some(9), saved: Some("v".into()) };
+    let scheduled = JobState::Scheduled { name: "n".into(), due_in_ms: 40 };
+    let fetched =
+        Fetched { entry: entries[0].clone(), number: 300, deliveries: 2, saved: Some("v".into()) };
     let snoozed = JobState::Snoozed { deliveries: 2, due_in_ms: 30, reason: "later".into() };
     [
-        Reply::Jobs(JobStates { states: vec![snoozed], keeps_outcomes: false }),
+        Reply::Jobs(JobStates {
+            states: vec![snoozed],
+            keeps_outcomes: false,
+            progress: Vec::new(),
+        }),
         Reply::Refused(Refusal::ProtectBesideNoProtect),
         Reply::Refused(Refusal::RequestIdReused { first_id: EntryId::new(7, 8), entries_count: 2 }),
         Reply::Refused(Refusal::ScheduledDiffers),
@@ -104,6 +138,16 @@ pub(super) fn replies<E>() -> [Reply<E>; 9] {
         Reply::Refused(Refusal::DeletionTooWide),
         Reply::Refused(Refusal::TooMuchWork),
         Reply::Forecast(forecast.into()),
+        Reply::Jobs(JobStates {
+            states: vec![JobState::Unknown],
+            keeps_outcomes: true,
+            progress: vec![progress.clone()],
+        }),
+        Reply::Job(Job { id: None, state: scheduled, keeps_outcomes: true, progress }.into()),
+        Reply::Fetched { entries: vec![fetched], ack_wait_ms: Some(5), is_last: false },
+        Reply::Settled(vec![Settled::NotSaved]),
+        Reply::Refused(Refusal::DeadlineBesideNewest),
+        Reply::Refused(Refusal::StillScheduled { name: "n".into() }),
         Reply::Erased(
             Erased { ids: vec![EntryId::new(1, 2)], results_count: 5, next: Some(position()) }
                 .into(),
@@ -153,6 +197,20 @@ pub(crate) fn state_with_blanks() -> State {
         "xdel s 1 3",
         "copy s t",
         "del s",
+    ];
+    state_after(&lines)
+}
+
+/// Has a saved value, one that is stale, and a debounce with a longest wait.
+pub(crate) fn state_with_saved_values() -> State {
+    let lines = [
+        "ensure s g 0 startwithin 1000",
+        "xaddall s k=a k=b k=c",
+        "xreadgroup group g ann streams s >",
+        "xsave s g ann 1-0 v",
+        "xsave s g ann 1-1 w",
+        "xack s g 1-1",
+        "xschedule s in 5 name n maxwait 9 k a",
     ];
     state_after(&lines)
 }

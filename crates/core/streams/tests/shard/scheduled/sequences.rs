@@ -163,7 +163,7 @@ impl Test {
         assert!(naming.name().is_none_or(|given| *given == name));
         match (self.planned.iter().position(|it| it.name == name), naming) {
             (None, _) => {}
-            (Some(at), Naming::Replacing(_)) => {
+            (Some(at), Naming::Replacing(_) | Naming::Debouncing { .. }) => {
                 let old = self.planned.remove(at);
                 if repeat.is_some() && old.repeat == repeat {
                     due_ms = old.due_ms;

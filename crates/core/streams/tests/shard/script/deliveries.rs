@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use streams::command::{Command, DeliveryCommand, GroupCommand, SettlementCommand};
 use streams::delivery::{Action, Fetch, Token};
-use streams::jobs::JobResult;
-use streams::policy::RedriveRange;
+use streams::jobs::{JobResult, Save};
+use streams::policy::{RedriveOptions, RedriveRange};
 use streams::reply::{Entry, Reply};
 
 use super::{Words, entry, list, or_nil};
@@ -36,9 +36,13 @@ impl Words {
                 start: self.id(),
                 end: self.end_id(),
                 origin: self.after("of", |words| (words.bytes(), words.bytes())),
-                add_missing: self.take("addmissing"),
+                options: self.redrive_options(),
             })),
         }
+    }
+
+    pub(super) fn redrive_options(&mut self) -> RedriveOptions {
+        RedriveOptions { add_missing: self.take("addmissing"), afresh: self.take("afresh") }
     }
 
     /// An id, the number of its token, and an action.
@@ -55,6 +59,10 @@ impl Words {
                 reason: self.reason(),
             },
             "extend" => Action::Extend,
+            "save" => Action::Save(Save {
+                value: self.bytes(),
+                number: self.after("number", Self::number),
+            }),
             "dead" => Action::DeadLetter { reason: self.bytes() },
             other => panic!("no such action: {other}"),
         };
@@ -66,7 +74,13 @@ pub(super) fn shown(reply: &Reply<Entry>) -> String {
     match reply {
         Reply::Fetched { entries, is_last, .. } => list(entries, |it| {
             let last = if *is_last { " last" } else { "" };
-            format!("{} token {} delivery {}{last}", entry(&it.entry), it.number, it.deliveries)
+            let saved = super::jobs::saved(it.saved.as_ref());
+            format!(
+                "{} token {} delivery {}{last}{saved}",
+                entry(&it.entry),
+                it.number,
+                it.deliveries
+            )
         }),
         Reply::Settled(results) => format!("{results:?}"),
         Reply::Redriven(it) => {

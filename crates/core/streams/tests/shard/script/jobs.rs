@@ -3,18 +3,24 @@
 use bytes::Bytes;
 use streams::command::{Command, SettlementCommand};
 use streams::delivery::Token;
-use streams::jobs::{End, JobResult, JobState, WaitsFor};
+use streams::jobs::{End, Job, JobName, JobRequest, JobResult, JobState, JobStates, WaitsFor};
 use streams::query::Query;
 
-use super::{Words, text};
+use super::{Words, list, text};
 
 impl Words {
-    /// `xstate key group id...`, or `xtokens key group id number`.
+    /// `xstate key group id...`, `xjob key group name`, or `xtokens key group id number`.
     pub(super) fn job_query(&mut self, name: &str) -> Query {
         let key = self.bytes();
         let group = self.bytes();
         match name {
             "xstate" => Query::Jobs { key, group, ids: self.ids() },
+            "xjob" => Query::Job {
+                key,
+                group,
+                job: self.job_name(),
+                seen: self.after("seen", Self::number),
+            },
             _ => Query::Tokens {
                 key,
                 group,
@@ -31,21 +37,58 @@ impl Words {
         Command::Settlement(SettlementCommand::FreeKeys { key, group, consumer, min_idle_ms })
     }
 
-    /// `xcancel key group id reason text`, or `xcomplete key group id result`.
+    /// An id, or `idmp producer id`.
+    fn job_name(&mut self) -> JobName {
+        self.after("idmp", Self::job_request)
+            .map_or_else(|| JobName::Id(self.id()), |it| JobName::Request(it.into()))
+    }
+
+    pub(super) fn job_request(&mut self) -> JobRequest {
+        JobRequest::new(self.bytes(), self.bytes())
+    }
+
+    /// `xcancel key group name reason text`, `xsave key group consumer id value`, or `xcomplete key group id result`.
     pub(super) fn job_command(&mut self, name: &str, key: Bytes) -> Command {
         let group = self.bytes();
-        let id = self.id();
         Command::Settlement(match name {
-            "xcancel" => SettlementCommand::Cancel { key, group, id, reason: self.reason() },
-            _ => {
-                SettlementCommand::Complete { key, group, id, result: JobResult::of(self.bytes()) }
-            }
+            "xcancel" => SettlementCommand::Cancel {
+                key,
+                group,
+                job: self.job_name(),
+                reason: self.reason(),
+            },
+            "xsave" => SettlementCommand::Save {
+                key,
+                group,
+                consumer: self.bytes(),
+                id: self.id(),
+                value: self.bytes(),
+            },
+            _ => SettlementCommand::Complete {
+                key,
+                group,
+                id: self.id(),
+                result: JobResult::of(self.bytes()),
+            },
         })
     }
 }
 
-pub(super) fn shown(state: &JobState) -> String {
+pub(super) fn saved(value: Option<&Bytes>) -> String {
+    value.map(|it| format!(" saved {}", text(it))).unwrap_or_default()
+}
+
+pub(super) fn shown_states(found: &JobStates) -> String {
+    list(&Vec::from_iter(found.clone().into_jobs(std::iter::repeat(base::EntryId::MIN))), shown_job)
+}
+
+pub(super) fn shown_job(job: &Job) -> String {
+    shown(&job.state) + &saved(job.progress.saved.as_ref())
+}
+
+fn shown(state: &JobState) -> String {
     let details = match state {
+        JobState::Scheduled { due_in_ms, .. } => format!("in {due_in_ms}"),
         JobState::Waiting(WaitsFor::Job(id)) => format!("for {id}"),
         JobState::Waiting(cause) => format!("for {}", cause.name()),
         JobState::Running { consumer, deliveries } => format!("{} {deliveries}", text(consumer)),

@@ -21,7 +21,11 @@ impl Words {
         let naming = match self.after("name", Self::bytes) {
             Some(name) if self.take("replace") => Naming::Replacing(name),
             Some(name) if self.take("request") => Naming::Request(name),
+            Some(name) if self.take("maxwait") => {
+                Naming::Debouncing { name, wait_ms_max: self.number() }
+            }
             Some(name) => Naming::Given(name),
+            None if self.take("idmp") => Naming::Request(self.job_request().scheduled_name),
             None => Naming::Made,
         };
         let no_overlap = self.take("nooverlap");

@@ -24,6 +24,7 @@ fn fuzz_http() {
         r#"{"after":"1-0","policy":{"backoff_ms":[1],"controls":{"jitter_percent":5},"quotas":{"fair_by":"k"}}}"#,
         r#"{"consumer":"c","count":2,"wait_ms":5}"#,
         r#"{"settlements":[{"token":"1-1-1","action":"RETRY","delay_ms":5,"reason":"é"}]}"#,
+        r#"{"settlements":[{"token":"1-1-1","action":"SAVE","saved":{"page":2},"save_number":1}]}"#,
         r#"{"id":"1-1","fields":[["a","1"],["b",{"base64":"AA=="}]]}"#,
     ];
     ::fuzz::feed_varied("http", 20_000, &corpus.map(Vec::from), is_accepted);

@@ -1,6 +1,4 @@
-//! Redrives or deletes all dead letters that match a filter, one bounded step per HTTP request. Each
-//! step's page holds the form for the next step, so the node keeps no state, and closing the page stops
-//! the work.
+//! Redrives or deletes all dead letters that match a filter, one bounded step per HTTP request.
 
 use base::EntryId;
 use bytes::Bytes;
@@ -11,20 +9,21 @@ use port_common::range::Cursor;
 use port_common::rights::Operation;
 use streams::command::{Command, SettlementCommand, StreamCommand};
 use streams::limits::REDRIVE_ENTRIES_MAX;
+use streams::policy::RedriveOptions;
 use streams::{DeadLetterMetadata, Texts};
 
 use super::change::{Change, Next, Preview, backend_for};
 use super::outcome::{self, Tally};
 use super::question::{Count, LETTERS, Question};
 use super::selection::Selection;
+use super::steps::Steps;
 use super::{entries, form};
 use crate::console::scan::{Filter, scan};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
-use crate::console::view::routes::{Action, Done, Endpoint, View};
-use crate::console::view::{names, parts, units};
+use crate::console::view::routes::{Action, Done, View};
+use crate::console::view::{names, units};
 use crate::console::visit::Visit;
-use crate::site::counted_status_of;
 
 #[derive(Clone, Copy)]
 pub(super) enum Bulk {
@@ -39,7 +38,7 @@ struct Job<'a> {
     bulk: Bulk,
     key: Bytes,
     reader: Backend,
-    add_missing: bool,
+    options: RedriveOptions,
 }
 
 /// What the steps so far have done.
@@ -58,7 +57,7 @@ struct BulkState {
 pub(super) fn step<'a>(visit: &'a Visit<'a>, bulk: Bulk) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let reader = visit.client.doing(Operation::Range)?;
-    let job = Job { visit, bulk, key, reader, add_missing: visit.params.is_checked("add_missing") };
+    let job = Job { visit, bulk, key, reader, options: form::redrive_options(visit) };
     let writer = backend_for(visit, bulk.operation(), &job.command(Vec::new()))?;
     Ok(Change::new(Preview::asks(&job.list(), job.clone().question()), async move {
         let before = job.progress().await?;
@@ -111,11 +110,9 @@ impl Job<'_> {
     fn command(&self, ids: Vec<EntryId>) -> Command {
         let key = self.key.clone();
         match self.bulk {
-            Bulk::Redrive => Command::Settlement(SettlementCommand::Redrive {
-                key,
-                ids,
-                add_missing: self.add_missing,
-            }),
+            Bulk::Redrive => {
+                Command::Settlement(SettlementCommand::Redrive { key, ids, options: self.options })
+            }
             Bulk::Discard => {
                 Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None })
             }
@@ -141,9 +138,9 @@ impl Job<'_> {
         .await?;
         let which =
             if filter.is_empty() { "all dead letters" } else { "all matching dead letters" };
-        let (label, note) = match self.bulk {
-            Bulk::Redrive => ("To be redriven", Some(entries::redrive_note(self.add_missing))),
-            Bulk::Discard => ("Removed for good", None),
+        let (label, notes) = match self.bulk {
+            Bulk::Redrive => ("To be redriven", entries::redrive_notes(self.options)),
+            Bulk::Discard => ("Removed for good", Vec::new()),
         };
         let ticked = "You have ticked rows, but this concerns all matches. To change only those rows, go back and use the button for the selected ones.";
         let question =
@@ -155,7 +152,7 @@ impl Job<'_> {
                     LETTERS,
                 )
                 .noting(self.visit.params.has("id").then_some(ticked))
-                .noting(note)
+                .noting(notes)
                 .pinning("until", until);
         Ok(selection.name_origins(question))
     }
@@ -208,36 +205,27 @@ impl Job<'_> {
     fn next_form(&self, progress: &BulkState) -> Link {
         let form = self.visit.filtered(Link::change(self.bulk.action(), &self.key));
         let form = form.with("confirmed", 1).with("until", progress.until);
-        let form = form.with_some("add_missing", self.add_missing.then_some(1));
+        let form = self.visit.repeating(form, &["add_missing", "afresh"]);
         let form = form.with_some("next", progress.next);
         progress.tally.added_to(form).with("seen", progress.seen).with("total", progress.total)
     }
 
-    /// Renders the progress page. The console's script submits the form `#step` automatically. After a
-    /// failure the form lacks that id, so the user decides whether to continue.
     fn page(&self, progress: &BulkState, failure: Option<&CallFailure>) -> Page {
         let BulkState { tally, seen, total, .. } = *progress;
-        let id = failure.is_none().then_some("step");
-        let body = html! {
-            @if let Some(failure) = failure { (parts::failure(failure)) }
-            form.card.narrow id=[id] method="post" action=(Link::endpoint(Endpoint::Change)) {
-                (parts::hidden(&self.next_form(progress)))
-                progress value=(seen) max=(total.max(seen)) aria-label="Progress" {}
-                p {
-                    (units::count(tally.count)) " " (self.bulk.done().word()) ", "
-                    (units::count(seen)) " of " (units::count(total)) " looked at."
-                }
-                div.actions {
-                    button.primary { "Continue" }
-                    a.button href=(self.result(progress)) { "Stop" }
-                }
+        let so_far = html! {
+            progress value=(seen) max=(total.max(seen)) aria-label="Progress" {}
+            p {
+                (units::count(tally.count)) " " (self.bulk.done().word()) ", "
+                (units::count(seen)) " of " (units::count(total)) " looked at."
             }
         };
-        let title = format!("{} all matches", self.bulk.verb());
-        let mut page = Page::new(View::DeadLetters, title, body).standing_for(self.list());
-        if let Some(failure) = failure {
-            page.status = counted_status_of(failure);
-        }
-        page
+        let steps = Steps {
+            verb: self.bulk.verb(),
+            view: View::DeadLetters,
+            list: self.list(),
+            next: self.next_form(progress),
+            stop: self.result(progress),
+        };
+        steps.page(&so_far, failure)
     }
 }

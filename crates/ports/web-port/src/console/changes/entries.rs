@@ -10,6 +10,7 @@ use port_common::rights::Operation;
 use streams::Texts;
 use streams::command::{Command, ScheduleCommand, SettlementCommand, StreamCommand};
 use streams::limits::REDRIVE_ENTRIES_MAX;
+use streams::policy::RedriveOptions;
 use streams::schedule::{Naming, Schedule};
 
 use super::change::{Change, Next, Preview, Write, finished};
@@ -150,12 +151,12 @@ fn remove<'a>(visit: &'a Visit<'a>, back: Link) -> Result<Change<'a>, CallFailur
 pub(super) fn redrive<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let ids = form::selected(visit, REDRIVE_ENTRIES_MAX)?;
-    let add_missing = visit.params.is_checked("add_missing");
+    let options = form::redrive_options(visit);
     let back = visit.filtered(Link::dead_letters(&key));
     let command = Command::Settlement(SettlementCommand::Redrive {
         key: key.clone(),
         ids: ids.clone(),
-        add_missing,
+        options,
     });
     Write { operation: Operation::Redrive, command, back, done: Done::Redriven }.asking(
         visit,
@@ -166,18 +167,22 @@ pub(super) fn redrive<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailur
                 names::short(&key)
             ))
             .counting("To be redriven", Count::Exactly(selection.letters_count()), LETTERS)
-            .noting([redrive_note(add_missing)]);
+            .noting(redrive_notes(options));
             Ok(name_selected(visit, &key, &ids, &selection, question))
         },
     )
 }
 
-pub(super) fn redrive_note(add_missing: bool) -> &'static str {
-    if add_missing {
+pub(super) fn redrive_notes(options: RedriveOptions) -> Vec<&'static str> {
+    let staying = if options.add_missing {
         "An entry that its stream no longer has is appended anew. A dead letter stays if its group no longer exists."
     } else {
         "A dead letter stays if its entry or its group no longer exists."
-    }
+    };
+    [staying]
+        .into_iter()
+        .chain(options.afresh.then_some("The jobs lose their saved values."))
+        .collect()
 }
 
 fn name_selected(

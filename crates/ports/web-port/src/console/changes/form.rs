@@ -4,6 +4,7 @@ use base::EntryId;
 use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::CallFailure;
+use streams::policy::RedriveOptions;
 
 use crate::console::view::{form, names};
 use crate::console::visit::Visit;
@@ -43,4 +44,11 @@ pub(super) fn selected(visit: &Visit<'_>, count_max: u64) -> Result<Vec<EntryId>
     ids.dedup();
     checks::at_most("the number of ids", ids.len() as u64, count_max)?;
     Ok(ids)
+}
+
+pub(super) fn redrive_options(visit: &Visit<'_>) -> RedriveOptions {
+    RedriveOptions {
+        add_missing: visit.params.is_checked("add_missing"),
+        afresh: visit.params.is_checked("afresh"),
+    }
 }

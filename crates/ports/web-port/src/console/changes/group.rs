@@ -7,12 +7,11 @@ use bytes::Bytes;
 use port_common::backend::Backend;
 use port_common::checks;
 use port_common::failure::{CallFailure, Code};
-use port_common::group::GroupCall;
 use port_common::limits::ITEMS_MAX;
 use port_common::rights::Operation;
 use streams::command::{Command, GroupCommand, GroupStart, Nack, NackMode, SettlementCommand};
 use streams::controls::Pause;
-use streams::jobs::JobState;
+use streams::jobs::{JobName, JobState};
 
 use super::change::{Change, Preview, Write, backend_for, finished};
 use super::form;
@@ -246,18 +245,16 @@ pub(super) fn cancel_job<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFai
         "Cancel the job {id}? No consumer of {} gets it again.",
         subject.name()
     ));
-    let backend = visit.client.doing(Operation::CancelJob)?;
-    backend.permit.check_keys([&subject.key].into_iter())?;
-    let call = GroupCall { backend, key: subject.key, group: subject.group, deadline: None };
+    let call = visit.group_call(Operation::CancelJob)?;
     let reader = call.clone();
     let preview = Preview::asks(&back, async move {
-        let is_open = reader.jobs(vec![id]).await?.states.iter().any(JobState::is_open);
+        let is_open = reader.job(JobName::Id(id)).await?.state.is_open();
         Ok(question.counting("Ended", Count::Exactly(is_open.into()), JOBS))
     });
     Ok(Change::new(preview, async move {
-        let found = call.cancel(id, b"").await?.states.pop();
-        let is_running = matches!(found, Some(JobState::Running { .. }));
+        let found = call.cancel(JobName::Id(id), b"").await?.state;
+        let is_running = matches!(found, JobState::Running { .. });
         let done = if is_running { Done::CancelledRunning } else { Done::Cancelled };
-        Ok(finished(back, done, found.is_some_and(|it| it.is_open()).into()))
+        Ok(finished(back, done, found.is_open().into()))
     }))
 }

@@ -85,6 +85,7 @@ pub(super) fn sentence(params: &Params) -> Option<String> {
         Done::CancelledRunning => {
             "Cancelled the job. A worker had begun it, so its work may still happen.".to_owned()
         }
+        Done::CancelledJobs => format!("Cancelled {}.", units::counted(count, "job", "jobs")),
         Done::Redriven if kept > 0 => {
             let kept = units::count(kept);
             format!("Redrove {entries}. Left {kept}, whose entry or group no longer exists.")

@@ -12,7 +12,7 @@ use streams::forecast::Assumption;
 use streams::policy::{Policy, PolicyOption, PolicyPatch, Value};
 
 use super::change::{Change, Write, backend_for};
-use super::question::{Count, ENTRIES, OUTCOMES, Question};
+use super::question::{Count, ENTRIES, JOBS, OUTCOMES, Question};
 use super::retention::UNCOUNTED;
 use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
@@ -84,11 +84,20 @@ impl Edit {
         let assumption = Assumption::Policy {
             group: group.clone(),
             keep_outcomes_ms: new.keep_outcomes_ms,
+            start_within_ms: new.start_within_ms,
             protects,
         };
         let question = question.noting(self.consequences(rules));
         let Some(forecast) = backend.forecast(key, assumption).await? else {
             return Ok(question.noting([UNCOUNTED]));
+        };
+        let question = match new.start_within_ms {
+            Some(_) => question.counting(
+                "Cancelled now as late",
+                Count::Exactly(forecast.late_count),
+                JOBS,
+            ),
+            None => question,
         };
         Ok(question
             .counting(
@@ -116,6 +125,10 @@ impl Edit {
             (
                 loses(&|it| it.keeps_order() && it.key_field() == old.key_field()),
                 "Entries then lose the order by their present key.",
+            ),
+            (
+                new.newest_wins && !old.newest_wins,
+                "Waiting jobs are then cancelled if their key has a newer one.",
             ),
             (loses(&|it| it.pending_max.is_some()), "Pending entries then have no limit."),
             (loses(&|it| it.rate().is_some()), "Entries are then delivered at any rate."),

@@ -18,7 +18,7 @@ use super::entry::may_redrive;
 use super::notable::Notable;
 use crate::console::listing::Listing;
 use crate::console::scan::{Filter, scan};
-use crate::console::view::form::{self, Input, Kind};
+use crate::console::view::form::{self, Input};
 use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, View};
@@ -200,8 +200,6 @@ impl Subject<'_> {
         let Self { visit, key } = self;
         let has_letters = !listing.rows.is_empty();
         let first = self.link_with(&Filter::PARAMS);
-        let add_missing =
-            "If its stream no longer has an entry, a redrive appends it anew, for its own group";
         html! {
             div.tools {
                 @if !visit.filter().is_empty() { (listing.summary()) }
@@ -215,7 +213,7 @@ impl Subject<'_> {
                 (parts::empty("No dead letter was found.", None))
             }
             @if has_letters && may_redrive(visit, key) {
-                (Input::new(add_missing, "add_missing").of_kind(Kind::Checkbox))
+                (form::redrive_options())
             }
         }
     }
@@ -256,6 +254,7 @@ fn entry_and_metadata(letter: &Texts) -> Markup {
     let Some(metadata) = DeadLetterMetadata::of(letter) else { return fields::preview(letter) };
     html! {
         (fields::preview(&metadata.fields))
+        (fields::saved(metadata.saved.as_ref()))
         p.muted {
             span.tag.bad { (reasons::short(&metadata.reason)) } " "
             (sentences::metadata(&metadata))

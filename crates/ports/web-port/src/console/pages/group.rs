@@ -160,6 +160,9 @@ impl Subject<'_> {
                 @if self.may(Operation::SetPolicy) { (self.policy_form()) }
                 (self.pause_or_resume())
                 @if self.may(Operation::SeekGroup) { (forms::seek().folded(&self.to(Action::Seek))) }
+                @if self.may(Operation::GetJobs) && self.may(Operation::Range) {
+                    (parts::link_button(&Link::jobs(&self.key, &self.name), "Jobs"))
+                }
                 @if let Some(link) = dead_letters { (parts::link_button(&link, "Dead letters")) }
             }
         }

@@ -145,6 +145,11 @@ fn hex(bytes: &[u8]) -> String {
     out
 }
 
+/// The value that a worker has saved for a job, if any.
+pub(crate) fn saved(value: Option<&bytes::Bytes>) -> Markup {
+    html! { @if let Some(value) = value { div { span.muted { "Saved: " } (value_box(value)) } } }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

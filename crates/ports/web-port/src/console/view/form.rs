@@ -218,6 +218,16 @@ pub(crate) fn search_in_fields(text: Option<&str>) -> Input {
     Input::new("Search in fields", "q").value(text).example("text, name=value, or an id")
 }
 
+/// The checkboxes of a form that redrives.
+pub(crate) fn redrive_options() -> Markup {
+    let add_missing =
+        "If its stream no longer has an entry, a redrive appends it anew, for its own group";
+    html! {
+        (Input::new(add_missing, "add_missing").of_kind(Kind::Checkbox))
+        (Input::new("Start afresh, without the values that the jobs have saved", "afresh").of_kind(Kind::Checkbox))
+    }
+}
+
 /// Renders the checkbox that selects the table row of the entry `id`.
 pub(crate) fn selector(id: EntryId) -> Markup {
     html! { input type="checkbox" name="id" value=(id) aria-label={ "Select " (id) }; }

@@ -37,6 +37,10 @@ impl Link {
         Self::to(View::Group).name("key", key).name("group", group)
     }
 
+    pub(crate) fn jobs(key: &[u8], group: &[u8]) -> Self {
+        Self::to(View::Jobs).name("key", key).name("group", group)
+    }
+
     pub(crate) fn entry(key: &[u8], id: impl Display) -> Self {
         Self::to(View::Entry).name("key", key).with("id", id)
     }

@@ -37,6 +37,12 @@ pub(crate) fn wording(option: PolicyOption, key: &[u8]) -> (&'static str, String
         PolicyOption::PriorityBy => {
             ("Deliver by the level in this field (PRIORITYBY)", "none, or priority")
         }
+        PolicyOption::StartWithin => {
+            ("Cancel jobs that have not begun within (STARTWITHIN)", "none, or 10m")
+        }
+        PolicyOption::NewestWins => {
+            ("Keep only the newest waiting job of each key (NEWESTWINS)", "")
+        }
         PolicyOption::KeepOutcomes => {
             ("Keep the outcomes of jobs for (KEEPOUTCOMES)", "none, or 1h")
         }

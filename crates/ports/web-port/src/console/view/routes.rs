@@ -37,6 +37,7 @@ worded! {
         Defaults = "defaults",
         Groups = "groups",
         Group = "group",
+        Jobs = "jobs",
         DeadLetters = "dead-letters",
         Cluster = "cluster",
         Users = "users",
@@ -82,6 +83,8 @@ worded! {
         Requeue = "requeue",
         Acknowledge = "acknowledge",
         CancelJob = "cancel",
+        CancelJobs = "cancel-jobs",
+        RedriveJobs = "redrive-jobs",
         SetDefaults = "defaults",
         DeleteDefaults = "delete-defaults",
         Drain = "drain",
@@ -101,6 +104,8 @@ worded! {
         Cancelled = "cancelled",
         /// A job was cancelled while a worker had it.
         CancelledRunning = "cancelled-running",
+        /// The jobs of a selection were cancelled.
+        CancelledJobs = "cancelled-jobs",
         Redriven = "redriven",
         Created = "created",
         Saved = "saved",

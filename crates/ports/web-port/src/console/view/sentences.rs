@@ -104,6 +104,10 @@ pub(crate) fn policy(policy: Option<&Policy>) -> String {
         count(policy.backlog_max).map(|max| format!("a backlog of at most {max}")),
         policy.priority_by.as_ref().map(|field| format!("priority by {}", names::short(field))),
         policy.keep_outcomes_ms.map(|ms| format!("outcomes kept for {}", units::exact_span(ms))),
+        policy
+            .start_within_ms
+            .map(|ms| format!("jobs expire unless begun within {}", units::exact_span(ms))),
+        policy.newest_wins.then(|| "the newest job of a key wins".to_owned()),
     ];
     Vec::from_iter(rules.into_iter().flatten()).join(" · ")
 }

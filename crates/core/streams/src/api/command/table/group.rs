@@ -106,7 +106,10 @@ fn sets_policy<'a>(key: &'a Bytes, group: &'a Bytes, change: PolicyChange<'a>) -
         PolicyChange::Patch(patch) => (patch.feature(), patch.values()),
     };
     let row = rebuilds(feature, key, group, Adds::Policy { key, group, change })
-        .reading(policy.backlog_max.map_or(Reads::Nothing, |_| Reads::Position(group)))
+        .reading(match (policy.backlog_max, policy.start_within_ms) {
+            (None, None) => Reads::Nothing,
+            (_, start_within_ms) => Reads::Position { group, start_within_ms },
+        })
         .reaching(Reach::Policy(key, policy))
         .with_policy(policy);
     match &policy.dead_letter_stream {

@@ -8,8 +8,11 @@ use bytes::Bytes;
 use crate::api::command::SettlementCommand;
 use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Reach, Role, changes, grows};
+use crate::api::delivery::{Action, Token};
+use crate::api::jobs::JobName;
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::named_keys::Keys::One;
+use crate::api::policy::RedriveOptions;
 
 impl SettlementCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
@@ -34,12 +37,13 @@ impl SettlementCommand {
                 .with_bytes(result.value().map_or(0, Bytes::len))
                 .changing(slice::from_ref(id))
                 .keeping_entries(),
-            Self::Cancel { key, group, id, reason } => changes(Feature::Released, One(key))
-                .costing(Returns::JobState, Adds::Cancelled { key, group }, Visits::Nothing)
+            Self::Cancel { key, group, job, reason } => cancels(key, group, job)
                 .with(group)
                 .with(reason)
-                .changing(slice::from_ref(id))
-                .reading(Reads::Cancelled(group, *id)),
+                .reading(Reads::Cancelled(group, job)),
+            Self::Save { key, group, consumer, id, value } => {
+                saves(key, id).with(group).with(consumer).with(value)
+            }
             Self::FreeKeys { key, group, consumer, .. } => changes(Feature::FreedKeys, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .with(group)
@@ -58,7 +62,7 @@ impl SettlementCommand {
                 .with(group)
                 .with(consumer)
                 .changing(ids),
-            Self::Settle { key, group, settlements } => changes(Feature::Released, One(key))
+            Self::Settle { key, group, settlements } => changes(feature_of(settlements), One(key))
                 .costing(Returns::Little, Adds::Settled(group, settlements), Visits::Nothing)
                 .in_role(Role::MayAppend)
                 .reaching(Reach::Acknowledges(key))
@@ -66,7 +70,7 @@ impl SettlementCommand {
                 .with_list(settlements)
                 .reading(Reads::Settled(settlements))
                 .working(Work::Named(settlements.len())),
-            Self::Redrive { key, ids, .. } => redrives(key, ids.len())
+            Self::Redrive { key, ids, options } => redrives(key, ids.len(), *options)
                 .reaching(Reach::Origin(None))
                 .with_ids(ids)
                 .reading(Reads::Redriven(key, ids))
@@ -74,7 +78,7 @@ impl SettlementCommand {
                 .working(Work::Named(ids.len())),
             Self::RedriveRange(range) => {
                 let origin = range.origin.as_ref();
-                redrives(&range.key, REDRIVE_ENTRIES_MAX as usize)
+                redrives(&range.key, REDRIVE_ENTRIES_MAX as usize, range.options)
                     .reaching(Reach::Origin(origin.map(|(stream, _)| stream)))
                     .with_bytes(origin.map_or(0, |(stream, group)| stream.len() + group.len()))
                     .reading(Reads::RedrivenRange(range))
@@ -83,9 +87,34 @@ impl SettlementCommand {
     }
 }
 
+fn saves<'a>(key: &'a Bytes, id: &'a base::EntryId) -> Properties<'a> {
+    changes(Feature::SavedValues, One(key))
+        .costing(Returns::Little, Adds::Saved, Visits::Nothing)
+        .changing(slice::from_ref(id))
+}
+
+fn cancels<'a>(key: &'a Bytes, group: &'a Bytes, job: &'a JobName) -> Properties<'a> {
+    let row = |feature| {
+        changes(feature, One(key)).costing(
+            Returns::JobState,
+            Adds::Cancelled { key, group },
+            Visits::Nothing,
+        )
+    };
+    match job {
+        JobName::Id(id) => row(Feature::Released).changing(slice::from_ref(id)),
+        JobName::Request(_) => row(Feature::JobsByRequest).with_bytes(job.bytes()),
+    }
+}
+
+fn feature_of(settlements: &[(Token, Action)]) -> Feature {
+    let saves = settlements.iter().any(|(_, action)| matches!(action, Action::Save(_)));
+    if saves { Feature::SavedValues } else { Feature::Released }
+}
+
 /// A command that redrives up to `count` dead letters of the stream `key`.
-fn redrives(key: &Bytes, count: usize) -> Properties<'_> {
-    grows(Feature::Released, One(key))
+fn redrives(key: &Bytes, count: usize, options: RedriveOptions) -> Properties<'_> {
+    grows(options.feature(), One(key))
         .costing(Returns::Little, Adds::Redriven(count), Visits::Nothing)
         .in_role(Role::MayAppend)
 }

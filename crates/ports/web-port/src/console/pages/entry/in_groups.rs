@@ -9,7 +9,7 @@ use port_common::group::GroupCall;
 use port_common::range::Cursor;
 use port_common::rights::Operation;
 use streams::controls::Holds;
-use streams::jobs::{End, JobResult, JobState, WaitsFor};
+use streams::jobs::{End, Job, JobName, JobResult, JobState, WaitsFor};
 use streams::query::Query;
 use streams::reply::{GroupStatus, Reply};
 use streams::{DeadLetterMetadata, Texts};
@@ -49,7 +49,7 @@ impl Subject<'_> {
             let name = &group.info.name;
             let link = Link::group(&self.key, name).with("from", self.id);
             let fate = match self.state_in(name).await? {
-                Some(state) => self.stated_fate(group, &state).await?,
+                Some(job) => self.stated_fate(group, &job).await?,
                 None => self.inferred_fate(group).await?,
             };
             rows.push(html! {
@@ -65,20 +65,20 @@ impl Subject<'_> {
     }
 
     /// `None` if the visitor's permissions don't allow the query.
-    async fn state_in(&self, group: &Bytes) -> Result<Option<JobState>, CallFailure> {
+    async fn state_in(&self, group: &Bytes) -> Result<Option<Job>, CallFailure> {
         if !self.may(Operation::GetJobs) {
             return Ok(None);
         }
         let backend = self.visit.client.doing(Operation::GetJobs)?;
         let call =
             GroupCall { backend, key: self.key.clone(), group: group.clone(), deadline: None };
-        Ok(call.jobs(vec![self.id]).await?.states.pop())
+        call.job(JobName::Id(self.id)).await.map(Some)
     }
 
     async fn stated_fate(
         &self,
         group: &GroupStatus,
-        state: &JobState,
+        Job { state, progress, .. }: &Job,
     ) -> Result<Markup, CallFailure> {
         let name = &group.info.name;
         let fate = match state {
@@ -99,13 +99,15 @@ impl Subject<'_> {
                 .await?
                 .unwrap_or_else(|| html! { "It has just ended." }),
             JobState::Ended { end, ended_ms } => self.ended(group, end, *ended_ms).await?,
-            JobState::Unknown => {
+            // Only a job that is named by its request can be scheduled.
+            JobState::Unknown | JobState::Scheduled { .. } => {
                 self.dead_or(group, "acknowledged, cancelled", self.unknown()).await?
             }
         };
         let cancel = self.to(Action::CancelJob).name("group", name);
         Ok(html! {
             (fate)
+            (fields::saved(progress.saved.as_ref()))
             @if state.is_open() && self.may(Operation::CancelJob) {
                 div.actions { (form::button(&cancel, "Cancel")) }
             }
