@@ -26,7 +26,7 @@ const WITH_OWN_TESTS: [&str; 6] =
 const REFERENCE_PAGES: [(&str, usize); 5] = [
     ("docs/reference/appends.md", 4),
     ("docs/reference/groups.md", 3),
-    ("docs/reference/jobs.md", 3),
+    ("docs/reference/jobs.md", 6),
     ("docs/reference/retention.md", 3),
     ("docs/reference/schedules.md", 8),
 ];
