@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     /// Measure only commands with these prefixes, such as XINFO, separated by commas
     #[arg(long, value_name = "PREFIX", value_delimiter = ',')]
     command: Vec<String>,
-    /// Compare only loads whose names contain this, such as "x 16", or for scale "8 shards"; may be repeated
+    /// Compare only loads whose names contain this, such as "x 16", for scale "8 shards", or for features an interface such as HTTP; may be repeated
     #[arg(long, value_name = "TEXT")]
     load: Vec<String>,
     /// Rounds; each measures every system, and the tables show medians
@@ -74,9 +74,6 @@ pub(crate) struct Arguments {
     /// Measure Weir alone
     #[arg(long)]
     alone: bool,
-    /// Has no effect, and is accepted for older command lines
-    #[arg(long = "only-redis", hide = true)]
-    _only_redis: bool,
     /// The program rabbitmq-server, 4.0 or later, for `--only brokers`. Its `erl` must be on the path
     #[arg(long, value_name = "PATH")]
     rabbitmq: Option<PathBuf>,
@@ -108,7 +105,7 @@ enum What {
     Shared,
     /// The libraries for Python and Node.js beside Redis clients and BullMQ, with 100 jobs for each of --turns. Also on eight shards.
     Libraries,
-    /// Schedules, cancellations, waits, lone calls and replays of the libraries, each beside a peer.
+    /// Single features through RESP, the libraries, HTTP, the command line and the console, each beside a peer.
     Features,
     /// The library for Node.js beside those of --rabbitmq and --nats.
     Brokers,
@@ -193,7 +190,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let redis = if arguments.alone { None } else { Some(Redis::start()?) };
     let options = Options { shards: arguments.shards, ..Options::default() };
     let reads = if arguments.lease { "[read]\nreads = \"lease\"\n" } else { "" };
-    let mut cluster = Cluster::start(&options.with(reads))?;
+    let web = if arguments.wants(What::Features) { "[web]\nenabled = true\n" } else { "" };
+    let mut cluster = Cluster::start(&options.with([reads, web].concat()))?;
     let mut sides = Vec::new();
     if let Some(redis) = &redis {
         tell(&format!("comparing with Redis {}", redis.version()?));
@@ -216,7 +214,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
             What::Queue => queue::run(&plan, &cluster)?,
             What::Shared => shared::run(&plan, &cluster, redis.as_ref())?,
             What::Libraries => libraries::run(&plan, &cluster, redis.as_ref())?,
-            What::Features => features::run(&plan, &cluster, redis.as_ref())?,
+            What::Features => features::run(&plan, &cluster, redis.as_ref(), &arguments.load)?,
             What::Brokers => brokers::run(&plan, &cluster, &arguments.brokers())?,
             What::Tls => production::tls(&plan)?,
             What::Backup => production::backup(&plan)?,
