@@ -19,7 +19,7 @@ pub(crate) const ITEM_BYTES: usize = 24;
 /// The bytes charged for a field name or value in addition to its text.
 pub(crate) const FIELD_BYTES: usize = 32;
 
-/// What the description of a consumer or of a job's state takes beyond an item.
+/// What the description of a consumer, or of a job's state or progress, takes beyond an item.
 const RECORD_BYTES: usize = 48;
 
 /// What the description of a group, a stream or a job with its fate takes beyond an item.
@@ -172,8 +172,8 @@ impl<E> Reply<E> {
             Self::Consumers(consumers) => consumers.len() * RECORD_BYTES,
             Self::Erased(erased) => erased.ids.len() * ITEM_BYTES,
             Self::Forecast(_) => LARGE_RECORD_BYTES,
-            Self::Jobs(jobs) => jobs.states.len() * RECORD_BYTES,
-            Self::Job(_) => RECORD_BYTES,
+            Self::Jobs(jobs) => (jobs.states.len() + jobs.progress.len()) * RECORD_BYTES,
+            Self::Job(_) => 2 * RECORD_BYTES,
             Self::Groups(groups) => groups.len() * LARGE_RECORD_BYTES,
             Self::StreamPage(page) => page.items.len() * LARGE_RECORD_BYTES,
             // Each also has a policy and counters.

@@ -362,7 +362,7 @@ impl<'a> Judge<'a> {
         }
         let Intake { pending, blocked } = self.restriction.intake_of(to.key);
         let scans_per_blocked =
-            if group.is_some_and(Group::is_fair) { 1 } else { SCANS_PER_BLOCKED };
+            if group.is_some_and(Group::looks_ahead) { 1 } else { SCANS_PER_BLOCKED };
         self.bytes += (wanted.pending.min(pending)
             + wanted.blocked.min(blocked) / scans_per_blocked)
             * ITEM_BYTES;
