@@ -235,9 +235,9 @@ class Waits {
     if (wait.isOver) return;
     try {
       const state = wait.of.stateIn(job);
-      if (!state) return this.#readLater(wait);
-      wait.isOver = true;
-      wait.resolve(state);
+      wait.isOver = state !== undefined;
+      if (state) wait.resolve(state);
+      else this.#readLater(wait);
     } catch (error) {
       wait.reject(error);
     }

@@ -15,7 +15,13 @@ from ._job_names import ByRequest, JobName, job_name, name_fields
 from ._job_state import JobState, state_of
 from ._nodes import Call, Calls, log
 from ._policy import Options, patch_of, policy_of
-from ._selected_jobs import JobListing, Redriven, cancel_selected, redrive, selection_message
+from ._selected_jobs import (
+    JobListing,
+    Redriven,
+    cancel_selected,
+    redrive,
+    selection_message,
+)
 from ._selection import Selection
 from ._tracing import Tracing
 from ._waits import Wait, read_job

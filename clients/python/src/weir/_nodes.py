@@ -13,7 +13,14 @@ from typing import Any, NamedTuple, TypeVar
 import grpc
 from google.protobuf.message import Message
 
-from ._errors import Error, Failure, Unavailable, UnknownOutcome, error_of, format_too_old
+from ._errors import (
+    Error,
+    Failure,
+    Unavailable,
+    UnknownOutcome,
+    error_of,
+    format_too_old,
+)
 from ._leaders import PROBE_TIMEOUT, Leaders
 from ._node import Node
 from ._proxy import proxy_hint

@@ -8,7 +8,13 @@ from typing_extensions import TypeForm
 
 from .._append_multi import StreamAppend, append_multi
 from .._append_queue import Request
-from .._cursor import FollowOptions, ReadOptions, entry_cursor, follow_cursor, read_cursor
+from .._cursor import (
+    FollowOptions,
+    ReadOptions,
+    entry_cursor,
+    follow_cursor,
+    read_cursor,
+)
 from .._entry import Entry, Fields, Seconds, entry_in, job_id_message
 from .._erasure import Erased, EraseOptions, erase
 from .._nodes import Call, Method

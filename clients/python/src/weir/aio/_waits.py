@@ -17,7 +17,14 @@ from .._job_state import JobState
 from .._nodes import Call
 from .._shared_reads import BATCH_COUNT_MAX
 from .._steps import drive_async
-from .._waits import FIRST_READ_TIME, READ_AGAIN_AFTER, Names, Wait, first_reads, read_jobs
+from .._waits import (
+    FIRST_READ_TIME,
+    READ_AGAIN_AFTER,
+    Names,
+    Wait,
+    first_reads,
+    read_jobs,
+)
 from ..v1 import groups_pb2
 from ._job_watches import JobWatches
 
