@@ -169,7 +169,7 @@ const SHORT_CASES: &[(&[&str], &str)] = &[
          XGROUP DELCONSUMER k g LARGE; XGROUP DESTROY k g; XGROUP GETPOLICY k g; XGROUP PAUSE k g; \
          XGROUP REDRIVE {k}dead IDS 1 1; XGROUP RESUME k g; XGROUP SETID k g 0; XGROUP SETPOLICY k g; XLEN k; \
          XNACK k g FATAL IDS 1 1; XSCHEDULE k IN 9 f LARGE; XSETID k 9; XTRIM k MAXLEN 0; XUNSCHEDULE k n; \
-         XGROUP CANCEL k g 2; XGROUP COMPLETE k g 1 RESULT; XGROUP STATE k g 2",
+         XGROUP CANCEL k g 2; XGROUP COMPLETE k g 1 RESULT; XGROUP STATE k g 2; XGROUP SAVE k g LARGE 1 RESULT",
     ),
 ];
 
@@ -315,6 +315,17 @@ fn no_large_reply_is_sent_without_its_reservation() {
                     check(cluster, storing, &form, node, full).await;
                 }
             }
+        }
+    });
+}
+
+#[test]
+fn no_list_of_jobs_is_sent_without_its_reservation() {
+    scenario_with(with_node_without_shard, async |cluster| {
+        let [leader, _, outsider] = cluster.roles().await;
+        let storing = ["XADD k 1 f LARGE", "XGROUP CREATE k g 0"];
+        for (node, full) in [(leader, leader), (outsider, outsider), (outsider, leader)] {
+            check(cluster, &storing, &["XGROUP JOBS k g".to_owned()], node, full).await;
         }
     });
 }
