@@ -10,6 +10,9 @@ import { type OpenCall, OpenCalls } from "./open-calls";
 
 type Call = OpenCall<CallManyRequest, CallManyResponse__Output, CallManyResponse__Output>;
 
+/** For so many writes, a batch gets the time of a first attempt once more. */
+const WRITES_PER_ATTEMPT = 50;
+
 export class CallMany {
   readonly #calls: OpenCalls<CallManyRequest, CallManyResponse__Output, CallManyResponse__Output>;
 
@@ -24,9 +27,14 @@ export class CallMany {
     this.#calls.close();
   }
 
-  /** For a batch that may be repeated. */
+  /**
+   * For a batch that may be repeated. Its time grows with its writes: a slow node needs longer for them, and giving them up would send it
+   * a call for each.
+   */
   repeatably(node: Node, batch: CallManyRequest): Promise<CallManyResponse__Output | Failure> {
-    return this.#exchange(node, this.#calls.at(node), batch, this.nodes.firstAttemptMs);
+    const { firstAttemptMs, timeoutMs } = this.nodes;
+    const limitMs = Math.min(firstAttemptMs * (1 + (batch.writes?.length ?? 0) / WRITES_PER_ATTEMPT), timeoutMs / 2);
+    return this.#exchange(node, this.#calls.at(node), batch, limitMs);
   }
 
   /** For a batch that can't be repeated, and therefore gets the whole timeout. */

@@ -38,10 +38,15 @@ impl Method for CallMany {
     }
 }
 
+/// For so many writes, a batch gets its least time once more.
+const WRITES_PER_TURN: f64 = 50.0;
+
 impl Client {
-    /// The time for a batch that may be repeated.
-    pub(crate) fn batch_limit(&self) -> Duration {
-        limits::TURN_MIN.min(self.0.timeout / 4)
+    /// The time for a batch that may be repeated. It grows with its writes: a slow node needs longer for them, and
+    /// giving them up would send it a call for each.
+    pub(crate) fn batch_limit(&self, writes_count: usize) -> Duration {
+        let least = limits::TURN_MIN.min(self.0.timeout / 4);
+        least.mul_f64(1.0 + writes_count as f64 / WRITES_PER_TURN).min(self.0.timeout / 2)
     }
 
     /// Only after [`Error::Unknown`] may the writes of a failed batch have taken effect.

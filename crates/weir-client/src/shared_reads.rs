@@ -90,7 +90,7 @@ impl Sender {
         let client = &self.client;
         let reads = reads.iter().map(|it| v1::Read { read: Some(it.read.clone()) }).collect();
         let batch = v1::CallManyRequest { reads, ..Default::default() };
-        Some(client.call_many(node, batch, client.batch_limit()).await.ok()?.reads)
+        Some(client.call_many(node, batch, client.batch_limit(0)).await.ok()?.reads)
     }
 
     /// Returns the reads for which the response had no room.

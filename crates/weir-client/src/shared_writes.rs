@@ -116,7 +116,7 @@ impl Client {
     ) -> Vec<Tried> {
         let count = writes.len();
         let limit = match repeating {
-            Repeating::Always => self.batch_limit(),
+            Repeating::Always => self.batch_limit(count),
             Repeating::IfUnsent => self.0.timeout,
         };
         let after = |error: Error| match (&error, repeating) {

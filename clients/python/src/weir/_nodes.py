@@ -93,7 +93,7 @@ class Nodes:
         """Set by the transport, which sends the request in the background, and passes the response's headers to `note_probe`."""
         self.timeout = settings.timeout
         self.batch_limit = min(FIRST_ATTEMPT, self.timeout / 4)
-        """The seconds for a batch of small calls that may be repeated."""
+        """The least seconds for a batch of small calls that may be repeated."""
         self._has_answer = False
         self._served: set[type] = set()
         """The types of the requests that have worked. Each method has a type of its own."""

@@ -31,7 +31,10 @@ _FIELD_NAMES: dict[type, str] = {ScheduleRequest: "schedule", UnscheduleRequest:
 # A batch takes no more writes once it has this many bytes.
 _BATCH_BYTES = 128 << 10
 
-_Name = tuple[str, str, int, int] | tuple[str, str]
+# For so many writes, a batch gets its least time once more.
+_WRITES_PER_LIMIT = 50
+
+_Name = tuple[str, str, int, int, str, str] | tuple[str, str]
 """A stream, and what a write changes in it."""
 
 
@@ -152,8 +155,12 @@ class SharedWrites:
         nodes = self._nodes
         node = nodes.node_at(leader)
         request = CallManyRequest(writes=[_message_of(it.call.request) for it in writes])
-        deadline = None if lane.is_repeatable else time.monotonic() + nodes.timeout
-        response = yield from nodes.once(node, node.call_many, request, nodes.batch_limit, deadline)
+        if lane.is_repeatable:
+            # A slow node needs longer for many writes, and giving them up would send it a call for each.
+            limit = min(nodes.batch_limit * (1 + len(writes) / _WRITES_PER_LIMIT), nodes.timeout / 2)
+            response = yield from nodes.once(node, node.call_many, request, limit)
+        else:
+            response = yield from nodes.once(node, node.call_many, request, nodes.batch_limit, time.monotonic() + nodes.timeout)
         if isinstance(response, Failure):
             # A node that stops may send the results before its refusal, which says nothing about them.
             failure = Failure(response.error, response.may_have_happened or response.error.reason == "STOPPING")
@@ -200,7 +207,7 @@ class SharedWrites:
 
 def _name_of(request: SmallWrite) -> _Name:
     if isinstance(request, CancelJobRequest):
-        return request.stream, request.group, request.id.ms, request.id.seq
+        return request.stream, request.group, request.id.ms, request.id.seq, request.request.producer, request.request.request_id
     return request.stream, request.name or getattr(request, "request_id", "")
 
 
