@@ -65,7 +65,7 @@ export class Nodes {
   /** What each call sends: the login, and the fences that this client has learnt of. */
   readonly #metadata = new Metadata();
   readonly timeoutMs: number;
-  /** The time for a batch of small calls that may be repeated. */
+  /** The least time for a batch of small calls that may be repeated. */
   readonly firstAttemptMs: number;
   /** Rises when a call that stays open may no longer have the connection and the metadata that a new one would get. */
   generation = 0;
@@ -150,7 +150,8 @@ export class Nodes {
   }
 
   #disconnect(node: Node): void {
-    for (const { stubs } of this.#connectionsOf(node)) stubs.streams.close();
+    // grpc-js resolves an IP address in the next turn, even if its channel was closed meanwhile, and would then connect for ever.
+    for (const { stubs } of this.#connectionsOf(node)) setImmediate((streams) => streams.close(), stubs.streams);
     this.#connections.delete(node);
   }
 

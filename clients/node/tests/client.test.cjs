@@ -336,6 +336,8 @@ test("all calls end, and all connections are closed, if a node never answers", a
     await once(silent, "listening");
     const client = new Client({ nodes: `127.0.0.1:${silent.address().port}`, timeoutMs: 300, tls });
     const calls = Array.from({ length: 300 }, () => [client.last("s"), client.follow("s").next(), client.unschedule("s", "n")]);
+    // After such a pause, the client replaces connections that it has only just begun.
+    block(1000);
     const outcomes = await Promise.allSettled(calls.flat());
     await client.close();
     assert.deepEqual(new Set(outcomes.map((it) => it.reason.name)), new Set(["Unavailable"]));
