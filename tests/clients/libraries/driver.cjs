@@ -35,7 +35,7 @@ function act([action, ...grouped], jobs) {
 }
 
 /** @type {(options: Options) => import("weir-client").Selection} */
-const selectionOf = ({ state, having }) => ({ state: /** @type {import("weir-client").StateName} */ (state), having: having?.replace(":", "=") });
+const selectionOf = ({ state, having }) => ({ ...(state && { state: /** @type {import("weir-client").StateName} */ (state) }), ...(having && { having: having.replace(":", "=") }) });
 
 class Play {
   /** @type {Map<number, (order: string[]) => void>} */
@@ -171,7 +171,7 @@ class Play {
 
   /** @param {Options} options */
   async erase({ having, dry }) {
-    const it = await this.client.erase(this.stream, { having: having?.replace(":", "="), dryRun: Boolean(dry) });
+    const it = await this.client.erase(this.stream, { ...selectionOf({ having }), dryRun: Boolean(dry) });
     return `erased ${it.entries} ${it.deadLetters} ${it.scheduled} ${it.results} ${it.unmatchedResults}`;
   }
 

@@ -144,3 +144,23 @@ fn jobs_are_selected_and_named_by_requests_on_the_command_line() {
     let (code, error) = refused(&cluster, &words("group cancel -s s -g g --request-id r"), b"");
     assert!(code == 1 && error.contains("unschedule"), "{error}");
 }
+
+#[test]
+fn a_selection_of_dead_jobs_needs_the_permissions_for_their_dead_letter_stream() {
+    let cluster = one_node();
+    let mut client = cluster.client(0);
+    let lines = [
+        "XADD s 1 f v",
+        "XGROUP CREATE s g 0",
+        "XGROUP SETPOLICY s g DEADLETTER {s}:dead",
+        "ACL SETUSER ann on >secret ~s +@all",
+    ];
+    client.ask_all(lines.map(String::from)).unwrap();
+    let logs_in = || client.text("AUTH ann secret") == "+OK";
+    wait::until_true("the new user", HANG_LIMIT, logs_in).unwrap();
+    assert!(client.text("XGROUP JOBS s g").contains("waiting"));
+    for command in ["JOBS", "CANCELJOBS", "REDRIVEJOBS"] {
+        let reply = client.text(&format!("XGROUP {command} s g STATE dead"));
+        assert!(reply.starts_with("-NOPERM"), "{command}: {reply}");
+    }
+}

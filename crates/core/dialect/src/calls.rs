@@ -106,7 +106,9 @@ fn step_of(
         }
         Parser::Read(parse) => Step::Query(parse(words)?),
         Parser::ReadStreams(parse) => Step::Query(parse(words)?.0),
-        Parser::Select(_) => return Err(SyntaxError::CallNotAllowed),
+        Parser::ReadSelection(_) | Parser::WriteSelection(_) => {
+            return Err(SyntaxError::CallNotAllowed);
+        }
         Parser::ReadGroup(parse) => {
             Step::Command(Command::Delivery(DeliveryCommand::Read(parse(words)?.0)))
         }

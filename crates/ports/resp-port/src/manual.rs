@@ -97,8 +97,9 @@ fn cost(handler: &Handler) -> &'static str {
         Handler::ReadGroup(_) => "read, and write if entries are delivered",
         Handler::Transaction(_) => "none",
         Handler::Users(_) => "one write in the meta group, and a message to every node",
-        Handler::Select(_) => {
-            "a few reads for each page of entries; a change is one write for each job"
+        Handler::ReadSelection(_) => "a few reads for each page of entries",
+        Handler::WriteSelection(_) => {
+            "a few reads for each page of entries, and one write for each job"
         }
         Handler::Defaults(_) => {
             "one read of the meta group; a change is one write there and in each shard"

@@ -84,8 +84,7 @@ impl StatedSelection {
                 return Ok(2);
             }
             [name, ..] if is_word(option, "STATE") => {
-                let state =
-                    JobState::NAMES.into_iter().find(|it| name.eq_ignore_ascii_case(it.as_bytes()));
+                let state = JobState::name_like(name);
                 set_once("STATE", &mut self.state, state.ok_or(SyntaxError::NoSuchState)?)?
             }
             // A condition that is empty by a slip would leave a wider selection than was meant.

@@ -25,8 +25,10 @@ pub enum Parser {
     ReadStreams(fn(Args<'_>) -> MayBlock<Query>),
     /// XREADGROUP: a command that may block.
     ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),
-    /// A step through selected jobs, which takes several requests.
-    Select(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
+    /// One step through the jobs that a selection matches. It takes several requests.
+    ReadSelection(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
+    /// As `ReadSelection`, and it changes those jobs.
+    WriteSelection(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
     /// The command has only subcommands. `help` has the lines of its HELP reply.
     Container {
         subcommands: &'static [Row],

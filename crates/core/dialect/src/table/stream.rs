@@ -1,6 +1,8 @@
 //! The rows of the commands on streams.
 
-use super::row::Parser::{Container, Read, ReadGroup, ReadStreams, Select, Write};
+use super::row::Parser::{
+    Container, Read, ReadGroup, ReadSelection, ReadStreams, Write, WriteSelection,
+};
 use super::row::{Row, row};
 use crate::commands::{
     xack, xadd, xaddall, xautoclaim, xcfgset, xclaim, xdel, xdelex, xextend, xgroup, xgroup_jobs,
@@ -120,7 +122,7 @@ static XGROUP: &[Row] = &[
         &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's jobs",
             "Ends a job of one group, unless it has ended. Returns the state in which it was, as XGROUP STATE does. If that is `running`, the work may still happen.")
             .with_syntax("<key> <group> <id>|IDMP <producer> <request-id> [REASON <text>]")),
-    row("CANCELJOBS", -6, At(2), NONE, Select(xgroup_selections::cancel),
+    row("CANCELJOBS", -6, At(2), NONE, WriteSelection(xgroup_selections::cancel),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of examined entries, up to 20,000",
             "Cancels the next jobs that a selection matches. Returns a cursor for the next call or nil, and how many it has cancelled. With DRYRUN it only counts.")
             .with_syntax("<key> <group> [STATE <state>] [HAVING <field>[=<value>]] [CONTAINING <text>] [RANGE <start> <end>] [AFTER <cursor>] [REASON <text>] [DRYRUN]")),
@@ -149,7 +151,7 @@ static XGROUP: &[Row] = &[
         &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of keys that block entries",
             "Returns what holds a group back: its pause, the number of entries that are blocked by ORDERBY, and the keys that block most, each with its pending entry and its count. LARGEST adds the keys of FAIRBY with the most blocked entries.")
             .with_syntax("<key> <group> [COUNT <count>] [LARGEST]")),
-    row("JOBS", -4, At(2), NONE, Select(xgroup_selections::jobs),
+    row("JOBS", -4, At(2), NONE, ReadSelection(xgroup_selections::jobs),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of examined entries, up to 20,000",
             "Returns a cursor for the next call or nil, and the next jobs that a selection matches: each with its id, its state and its fields.")
             .with_syntax("<key> <group> [STATE <state>] [HAVING <field>[=<value>]] [CONTAINING <text>] [RANGE <start> <end>] [AFTER <cursor>] [COUNT <count>]")),
@@ -165,7 +167,7 @@ static XGROUP: &[Row] = &[
         &doc(DocGroup::Stream, ONLY_WEIR, "O(1) for each id",
             "Makes entries of a dead-letter stream pending again, for the groups that gave them up. ADDMISSING adds those anew that no longer exist; the stream's other groups skip them. With AFRESH, the jobs don't get their saved values back.")
             .with_syntax("<dead-letter-key> [ADDMISSING] [AFRESH] IDS <numids> <id> [<id> ...] | RANGE <start> <end>")),
-    row("REDRIVEJOBS", -4, At(2), OOM, Select(xgroup_selections::redrive),
+    row("REDRIVEJOBS", -4, At(2), OOM, WriteSelection(xgroup_selections::redrive),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of examined dead letters, up to 20,000",
             "Redrives the next dead letters of a group that a selection matches. Returns a cursor for the next call or nil, how many it has redriven, and how many stay.")
             .with_syntax("<key> <group> [HAVING <field>[=<value>]] [CONTAINING <text>] [RANGE <start> <end>] [AFTER <cursor>] [ADDMISSING] [AFRESH]")),

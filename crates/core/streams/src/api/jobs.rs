@@ -135,6 +135,14 @@ impl JobState {
     pub const NAMES: [&str; 8] =
         ["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"];
 
+    /// Those of [`JobState::NAMES`] in which a job has yet to end.
+    pub const OPEN_NAMES: [&str; 4] = ["waiting", "running", "retrying", "parked"];
+
+    /// The one of [`JobState::NAMES`] that a client has written, in any case.
+    pub fn name_like(word: &[u8]) -> Option<&'static str> {
+        Self::NAMES.into_iter().find(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+    }
+
     /// The word in replies.
     pub fn name(&self) -> &'static str {
         match self {

@@ -161,6 +161,11 @@ impl Query {
         }
     }
 
+    /// The version of a job that a watch has last seen.
+    pub fn seen_version(&self) -> Option<u64> {
+        if let Self::Job { seen, .. } = self { *seen } else { None }
+    }
+
     /// The stream, the group and the ids of the jobs that the query names by id.
     pub fn named_jobs(&self) -> Option<(&Bytes, &Bytes, &[EntryId])> {
         match self {

@@ -144,7 +144,7 @@ impl ApplyContext<'_> {
     }
 }
 
-/// A fetch with lower limits, whose entries leave room in the reply for the longest saved values. Those get up to half of it.
+/// Lowers a fetch's limits so that the saved values fit the reply. They get at most half of it.
 fn leaving_room(fetch: &Fetch, saved_count: u64) -> Fetch {
     let values_max = (fetch.bytes_max / 2 / SAVED_BYTES_MAX as u64).max(1);
     let entries_max = if saved_count > values_max {

@@ -49,6 +49,14 @@ enum Found {
     DeadLetter(Box<DeadLetterMetadata>),
 }
 
+/// The saved value with which a redriven job goes on.
+#[derive(Clone, Copy)]
+enum Resumed<'a> {
+    With(Option<&'a Bytes>),
+    /// A seek has reopened the job, and it has saved a newer value than that of its dead letter.
+    WithOwnValue,
+}
+
 impl ApplyContext<'_> {
     /// Redrives dead letters of the stream `key`. An entry that its stream no longer has is added
     /// anew if `add_missing` says so; it stays a dead letter otherwise.
@@ -187,7 +195,13 @@ impl ApplyContext<'_> {
             && !group.is_unfinished(origin.id)
             && origin.id <= last_delivered;
         let has_entry = self.has_entry(&origin, key, id)?;
-        let saved = origin.saved.as_ref().filter(|_| !redriving.options.afresh);
+        let saved = match origin.saved.as_ref() {
+            _ if redriving.options.afresh => Resumed::With(None),
+            _ if has_entry && !follows_appended && group.last_save(origin.id).is_some() => {
+                Resumed::WithOwnValue
+            }
+            value => Resumed::With(value),
+        };
         if has_entry && !follows_appended {
             self.make_due(&origin, origin.id)?;
             self.resume(&origin, origin.id, saved)?;
@@ -219,12 +233,12 @@ impl ApplyContext<'_> {
         Ok(Deleted::Done)
     }
 
-    /// Lets a redriven job go on where it was: it counts as begun, and has this saved value.
+    /// Lets a redriven job go on where it was: it counts as begun, and gets its saved value.
     fn resume(
         &mut self,
         origin: &DeadLetterMetadata,
         id: EntryId,
-        saved: Option<&Bytes>,
+        saved: Resumed<'_>,
     ) -> Result<(), Stop> {
         let rules = self.state.rules;
         if !rules.has(Behaviour::MarkedJobs) {
@@ -234,7 +248,10 @@ impl ApplyContext<'_> {
         if !group.has_begun(id) {
             group.mark_begun(rules, id);
         }
-        self.restore_value(&origin.stream, &origin.group, id, saved)
+        match saved {
+            Resumed::With(value) => self.restore_value(&origin.stream, &origin.group, id, value),
+            Resumed::WithOwnValue => Ok(()),
+        }
     }
 
     fn is_cancelled(&self, origin: &DeadLetterMetadata, group: &Group) -> Result<bool, Fault> {

@@ -102,7 +102,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Gives a redriven job the value of its dead letter, or none. The letter has taken the room for it already.
+    /// Gives a redriven job the value of its dead letter, or none. This also works on a full node, since deleting
+    /// the letter frees as much.
     pub(super) fn restore_value(
         &mut self,
         key: &Bytes,

@@ -72,8 +72,7 @@ impl State {
                 self.names_evicted(read) || would_deliver(view, read) != Ok(false)
             }
             _ => query.named_jobs().is_none_or(|(key, group, ids)| {
-                let seen = if let Query::Job { seen, .. } = query { *seen } else { None };
-                ids.iter().any(|id| is_wait_over(view, key, group, *id, seen))
+                ids.iter().any(|id| is_wait_over(view, key, group, *id, query.seen_version()))
             }),
         }
     }

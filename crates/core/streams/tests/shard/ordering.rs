@@ -420,6 +420,11 @@ impl Test {
         let query = Query::Jobs { key: "s".into(), group: "g".into(), ids };
         let Reply::Jobs(found) = self.replicas[0].answer(self.stamp(), &query) else { panic!() };
         for (id, progress) in self.model.levels.keys().zip(found.progress) {
+            // A watch that is woken by the version that it has seen would spin.
+            let job = streams::jobs::JobName::Id(EntryId::new(*id, 0));
+            let watch = Query::for_job("s".into(), "g".into(), job, progress.version);
+            let is_woken = self.replicas[0].state.is_ready_at(self.stamp(), &watch);
+            assert!(!(is_woken && found.keeps_outcomes && progress.version.is_some()), "job {id}");
             assert_eq!(
                 progress.saved,
                 self.model.saved.get(id).map(|it| it.to_string().into()),

@@ -50,7 +50,7 @@ pub struct Caller {
     /// What the caller may do as the holder of a token. `login` is then its issuer.
     pub token: Option<AccessToken>,
     from: String,
-    /// `grpc`, `http` or [`CONSOLE`].
+    /// What ACL LOG shows as the context: `grpc`, `http`, [`CONSOLE`], or for RESP `toplevel`, as in Redis.
     port: &'static str,
 }
 
@@ -93,6 +93,12 @@ impl Caller {
         };
         let password = Password::new(credentials.unwrap_or_default().1);
         Ok(Self { access: Arc::clone(access), login, password, token: None, from, port })
+    }
+
+    /// The user of a RESP connection, for a command that takes several steps.
+    pub fn of_connection(access: &Arc<Access>, login: Login, from: String) -> Self {
+        let password = Password::new("");
+        Self { access: Arc::clone(access), login, password, token: None, from, port: "toplevel" }
     }
 
     /// Authenticates the holder of an access token.

@@ -53,8 +53,8 @@ impl JobWatch {
 
     /// The job in a reply to the query, if the wait goes on.
     pub(super) fn awaited(&self, reply: &Reply<Entry>) -> Option<Job> {
-        let seen = if let Query::Job { seen, .. } = self.query { seen } else { None };
-        job_in(&self.query, reply.clone()).filter(|job| job.is_worth_waiting(seen))
+        job_in(&self.query, reply.clone())
+            .filter(|job| job.is_worth_waiting(self.query.seen_version()))
     }
 
     /// Repeats `read`, which calls [`JobWatch::read`], until the wait is over or `end` completes. Returns the last reply.

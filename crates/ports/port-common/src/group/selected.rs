@@ -10,8 +10,9 @@ use base::EntryId;
 use bytes::Bytes;
 use futures::future::join_all;
 use streams::Texts;
+use streams::command::{Command, StreamCommand};
 use streams::jobs::{End, Job, JobName, JobState, Progress};
-use streams::reply::Entry;
+use streams::reply::{Entry, Reply};
 
 use super::call::GroupCall;
 use crate::backend::Backend;
@@ -21,9 +22,6 @@ use crate::range::Cursor;
 use crate::rights::Operation;
 use crate::search::{Examined, Matching};
 use crate::token;
-
-/// The states whose jobs a cancellation by a selection ends without being told.
-const OPEN_STATES: [&str; 4] = ["waiting", "running", "retrying", "parked"];
 
 pub const DEAD: &str = "dead";
 
@@ -127,9 +125,9 @@ impl GroupCall {
                 let message = "cancelling by a selection needs a state, a field, a text or a range";
                 return Err(CallFailure::invalid("EMPTY_SELECTION", message));
             }
-            None => self.select(entries, &OPEN_STATES, rest, limit).await?,
+            None => self.select(entries, &JobState::OPEN_NAMES, rest, limit).await?,
             Some(DEAD) => self.select_dead(entries, rest, limit).await?,
-            Some(state) if OPEN_STATES.contains(&state) => {
+            Some(state) if JobState::OPEN_NAMES.contains(&state) => {
                 self.select(entries, &[state], rest, limit).await?
             }
             Some(state) => {
@@ -142,11 +140,63 @@ impl GroupCall {
         if is_dry_run {
             return Ok(Step { found: found.len() as u64, rest });
         }
-        let cancelled = all_or_failure(
-            join_all(found.iter().map(|it| self.cancel(JobName::Id(it.id), reason))).await,
-        )?;
+        let count = if selection.state == Some(DEAD) {
+            self.cancel_dead(found, reason).await?
+        } else {
+            self.cancel_each(found.iter().map(|it| it.id), reason).await?
+        };
+        Ok(Step { found: count, rest })
+    }
+
+    /// Returns how many of the jobs it has changed.
+    async fn cancel_each(
+        &self,
+        ids: impl Iterator<Item = EntryId>,
+        reason: &[u8],
+    ) -> Result<u64, CallFailure> {
+        let before =
+            all_or_failure(join_all(ids.map(|id| self.cancel(JobName::Id(id), reason))).await)?;
         let has_changed = |job: &&Job| job.state.is_open() || job.state.name() == DEAD;
-        Ok(Step { found: cancelled.iter().filter(has_changed).count() as u64, rest })
+        Ok(before.iter().filter(has_changed).count() as u64)
+    }
+
+    /// Deletes the dead letters by their ids, since a cancellation finds a letter without an outcome only among the
+    /// next 10,000. The jobs whose outcomes say that they are dead are cancelled instead, which deletes their letters.
+    async fn cancel_dead(
+        &self,
+        found: Vec<SelectedJob>,
+        reason: &[u8],
+    ) -> Result<u64, CallFailure> {
+        let states = self.states_of(&Vec::from_iter(found.iter().map(|it| it.id))).await?;
+        let (with_outcomes, others): (Vec<_>, Vec<_>) =
+            found.iter().zip(states).partition(|(_, job)| job.state.name() == DEAD);
+        let ids = Vec::from_iter(others.iter().filter_map(|(it, _)| it.letter_id));
+        let deleted_count = if ids.is_empty() { 0 } else { self.delete_letters(ids).await? };
+        let cancelled = self.cancel_each(with_outcomes.iter().map(|(it, _)| it.id), reason).await;
+        cancelled
+            .map(|count| count + deleted_count)
+            .map_err(|failure| if deleted_count > 0 { failure.after_changes() } else { failure })
+    }
+
+    async fn delete_letters(&self, ids: Vec<EntryId>) -> Result<u64, CallFailure> {
+        let policy = self.backend.group(&self.key, &self.group).await?.policy;
+        let Some(key) = policy.and_then(|it| it.dead_letter_stream) else { return Ok(0) };
+        let delete = Command::Stream(StreamCommand::DeleteEntries { key, ids, references: None });
+        match self.doing(Operation::DeleteEntries).write(delete, self.deadline).await? {
+            Reply::Count(count) => Ok(count),
+            _ => Err(CallFailure::unexpected_reply("a deletion")),
+        }
+    }
+
+    /// As [`GroupCall::jobs`], for any number of ids.
+    async fn states_of(&self, ids: &[EntryId]) -> Result<Vec<Job>, CallFailure> {
+        let asking = Self { backend: self.doing(Operation::GetJobs), ..self.clone() };
+        let mut jobs = Vec::new();
+        while jobs.len() < ids.len() {
+            let next = ids[jobs.len()..].iter().take(ITEMS_MAX as usize);
+            jobs.extend(asking.jobs(next.copied().collect()).await?);
+        }
+        Ok(jobs)
     }
 
     /// The ids that a selection would examine if its first step ran now.
@@ -167,34 +217,24 @@ impl GroupCall {
         rest: Option<Rest>,
         limit: Limit,
     ) -> Result<Step<Vec<SelectedJob>>, CallFailure> {
-        let asking = Self { backend: self.doing(Operation::GetJobs), ..self.clone() };
         // Also shows that the group exists, which a search that finds no entry would not.
-        let oldest_open = asking.backend.oldest_unacknowledged(&self.key, &self.group).await?;
+        let oldest_open =
+            self.doing(Operation::GetJobs).oldest_unacknowledged(&self.key, &self.group).await?;
         let mut rest = self.begin(&self.key, entries, rest).await?;
-        if states.iter().all(|it| OPEN_STATES.contains(it)) {
+        if states.iter().all(|it| JobState::OPEN_NAMES.contains(it)) {
             let Some(oldest_open) = oldest_open else {
                 return Ok(Step { found: Vec::new(), rest: None });
             };
             rest.start = rest.start.max(oldest_open);
         }
-        let asking = &asking;
         let with_states = move |page: Vec<Entry>| async move {
-            let matching = page.into_iter().filter_map(|it| Some((it.id, it.fields?)));
-            let mut left = Vec::from_iter(
-                matching.filter(|(_, fields)| entries.conditions.are_met_by(fields)),
-            )
-            .into_iter();
-            let mut found = Vec::new();
-            while left.len() > 0 {
-                let ids =
-                    left.as_slice().iter().take(ITEMS_MAX as usize).map(|(id, _)| *id).collect();
-                for (job, (id, fields)) in asking.jobs(ids).await?.into_iter().zip(&mut left) {
-                    if states.contains(&job.state.name()) {
-                        found.push(SelectedJob { job, id, fields, letter_id: None });
-                    }
-                }
-            }
-            Ok(found)
+            let all = page.into_iter().filter_map(|it| Some((it.id, it.fields?)));
+            let (ids, fields): (Vec<_>, Vec<_>) =
+                all.filter(|(_, fields)| entries.conditions.are_met_by(fields)).unzip();
+            let jobs = self.states_of(&ids).await?.into_iter().zip(ids).zip(fields);
+            let selected =
+                jobs.map(|((job, id), fields)| SelectedJob { job, id, fields, letter_id: None });
+            Ok(selected.filter(|it| states.contains(&it.job.state.name())).collect())
         };
         self.walk(&self.key, rest, limit, with_states).await
     }
@@ -293,7 +333,7 @@ impl GroupCall {
 
 /// The state for a selection; `None` for an empty name.
 pub fn state_named(name: &str) -> Result<Option<&'static str>, CallFailure> {
-    let found = JobState::NAMES.into_iter().find(|it| it.eq_ignore_ascii_case(name));
+    let found = JobState::name_like(name.as_bytes());
     if found.is_none() && !name.is_empty() {
         let message =
             format!("`state` is \"{name:.100}\"; it must be one of {}", JobState::NAMES.join(", "));

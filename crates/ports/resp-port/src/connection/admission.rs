@@ -70,7 +70,8 @@ impl<S: Socket> Connection<S> {
             Handler::WaitReplicas(_)
             | Handler::Users(_)
             | Handler::Defaults(_)
-            | Handler::Select(_)
+            | Handler::ReadSelection(_)
+            | Handler::WriteSelection(_)
             | Handler::Configure(_) => false,
         };
         may_start.then_some(Admission::Usual)

@@ -3,11 +3,10 @@
 
 use std::io;
 use std::mem::MaybeUninit;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dialect::commands::xgroup_selections::{SelectionAction, SelectionRequest};
+use dialect::commands::xgroup_selections::SelectionRequest;
 use dialect::commands::xread::Block;
 use dialect::protocol::arguments::is_word;
 use dialect::protocol::error::SyntaxError;
@@ -15,6 +14,7 @@ use dialect::protocol::reply::ReplyForm;
 use dialect::spec::Spec;
 use futures::FutureExt;
 use port_common::access::audit;
+use port_common::access::caller::Caller;
 use port_common::shards::PortShards;
 use resp::{Parsed, Writer};
 use streams::command::{Command, ReadFrom};
@@ -87,16 +87,6 @@ impl ShardRequest {
             DefaultsRequest::Change(_) => {
                 Self::write(request.send(shards), ReplyForm::NullString, false)
             }
-        }
-    }
-
-    fn of_selection(request: SelectionRequest, shards: &Arc<PortShards>) -> Self {
-        let only_reads = matches!(request.action, SelectionAction::List { .. });
-        let answer = selected::send(shards, request);
-        if only_reads {
-            Self::read(answer, ReplyForm::NullString)
-        } else {
-            Self::write(answer, ReplyForm::NullString, false)
         }
     }
 }
@@ -396,12 +386,24 @@ impl<S: Socket> Connection<S> {
                 ReplyForm::NullString,
                 false,
             ),
-            Handler::Select(parse) => ShardRequest::of_selection(parse(args)?, shards),
+            Handler::ReadSelection(parse) => {
+                ShardRequest::read(self.select(parse(args)?), ReplyForm::NullString)
+            }
+            Handler::WriteSelection(parse) => {
+                ShardRequest::write(self.select(parse(args)?), ReplyForm::NullString, false)
+            }
             Handler::Defaults(parse) => ShardRequest::of_defaults(parse(args)?, shards),
             Handler::Local(_) | Handler::Transaction(_) | Handler::Container(_) => {
                 return Err(SyntaxError::Syntax);
             }
         }))
+    }
+
+    fn select(&self, request: SelectionRequest) -> PendingAnswer {
+        let login = self.session.login().expect("the request was authorized").clone();
+        let from = self.session.client.address.to_string();
+        let caller = Caller::of_connection(&self.port.options.access, login, from);
+        selected::send(&self.port.shards, caller, request)
     }
 
     fn read(&self, query: Query, route: Route) -> ShardRequest {

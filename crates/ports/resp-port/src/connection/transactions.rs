@@ -158,7 +158,8 @@ impl<S: Socket> Connection<S> {
             Handler::WaitReplicas(_)
             | Handler::Users(_)
             | Handler::Defaults(_)
-            | Handler::Select(_)
+            | Handler::ReadSelection(_)
+            | Handler::WriteSelection(_)
             | Handler::ReadSlot(_) => Err(SyntaxError::NotInMulti),
             Handler::Container(_) => Err(SyntaxError::Syntax),
         };

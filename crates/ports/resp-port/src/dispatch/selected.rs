@@ -5,10 +5,12 @@ use std::sync::Arc;
 use base::EntryId;
 use bytes::Bytes;
 use dialect::commands::xgroup_selections::{SelectionAction, SelectionRequest};
+use port_common::access::caller::Caller;
 use port_common::backend::Backend;
-use port_common::failure::{CallFailure, Code, Outcome};
+use port_common::failure::{CallFailure, Code, OUT_OF_MEMORY, Outcome};
 use port_common::group::GroupCall;
 use port_common::group::selected::{JobSelection, Rest, SelectedJob};
+use port_common::rights::Operation;
 use port_common::search::{Conditions, Matching};
 use port_common::shards::PortShards;
 use streams::reply::Reply;
@@ -16,21 +18,32 @@ use streams::scripting::Item;
 
 use super::PendingAnswer;
 
-/// Starts a step, which runs to its end even if the client disconnects.
-///
-/// The connection has checked the user's permissions for the group's stream. Those suffice, since the step touches only
-/// the group's own dead letters, which are copies of that stream's entries.
-pub(crate) fn send(shards: &Arc<PortShards>, request: SelectionRequest) -> PendingAnswer {
+/// Starts a step, which runs to its end even if the client disconnects. As at the other ports, each of its requests
+/// needs its own permissions, also those for the dead-letter stream.
+pub(crate) fn send(
+    shards: &Arc<PortShards>,
+    caller: Caller,
+    request: SelectionRequest,
+) -> PendingAnswer {
     let backend = Backend::new(Arc::clone(shards), Default::default());
-    PendingAnswer::in_background(async {
-        Ok(Reply::Script(
-            run(backend, request).await.unwrap_or_else(|failure| vec![error(&failure)]),
-        ))
+    PendingAnswer::in_background(async move {
+        let items = run(&backend, caller, request).await;
+        Ok(Reply::Script(items.unwrap_or_else(|failure| vec![error(&failure)])))
     })
 }
 
-async fn run(backend: Backend, request: SelectionRequest) -> Result<Vec<Item>, CallFailure> {
+async fn run(
+    backend: &Backend,
+    caller: Caller,
+    request: SelectionRequest,
+) -> Result<Vec<Item>, CallFailure> {
     let SelectionRequest { key, group, selection: stated, action } = request;
+    let operation = match action {
+        SelectionAction::List { .. } => Operation::GetJobs,
+        SelectionAction::Cancel { .. } => Operation::CancelJob,
+        SelectionAction::Redrive(_) => Operation::Redrive,
+    };
+    let backend = backend.permitting(&Arc::new(caller), operation)?;
     let call = GroupCall { backend, key, group, deadline: None };
     let (start, end) = stated.ids.unwrap_or((EntryId::MIN, EntryId::MAX));
     let conditions =
@@ -73,6 +86,9 @@ fn error(failure: &CallFailure) -> Item {
     let code = match (failure.outcome(), failure.code()) {
         (Outcome::None, Code::Unavailable) => "CLUSTERDOWN",
         (Outcome::None, Code::NotFound) => "NOGROUP",
+        (Outcome::None, Code::PermissionDenied) => "NOPERM",
+        (Outcome::None, _) if failure.reason() == "WRONG_TYPE" => "WRONGTYPE",
+        (Outcome::None, _) if failure.reason() == OUT_OF_MEMORY => "OOM",
         (Outcome::None, _) => "ERR",
         _ => "UNKNOWN",
     };

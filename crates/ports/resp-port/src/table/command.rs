@@ -160,7 +160,8 @@ fn key_flags(row: &Row) -> &'static [&'static str] {
 }
 
 fn reads(row: &Row) -> bool {
-    matches!(row.handler, Handler::Read(_) | Handler::ReadStreams(_)) || row.is_read_only_script()
+    matches!(row.handler, Handler::Read(_) | Handler::ReadStreams(_) | Handler::ReadSelection(_))
+        || row.is_read_only_script()
 }
 
 fn flags(row: &Row) -> Vec<&'static str> {

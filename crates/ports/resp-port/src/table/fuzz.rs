@@ -146,7 +146,9 @@ impl Checker {
             Handler::ReadSlot(parse) => {
                 (PendingAnswer::read_slot(&self.shards, parse(args)?), ReplyForm::NullArray)
             }
-            Handler::Select(parse) => return parse(args).map(drop),
+            Handler::ReadSelection(parse) | Handler::WriteSelection(parse) => {
+                return parse(args).map(drop);
+            }
             Handler::Defaults(parse) => return parse(args).map(drop),
             Users(parse) => return parse(&self.port, args).map(drop),
             Transaction(_) | Container(_) => return Ok(()),

@@ -43,7 +43,9 @@ pub(crate) enum Handler {
     /// entries.
     ReadGroup(fn(Args<'_>) -> MayBlock<ReadGroup>),
     /// One step through the jobs that a selection matches.
-    Select(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
+    ReadSelection(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
+    /// As `ReadSelection`, and it changes those jobs.
+    WriteSelection(fn(Args<'_>) -> Result<SelectionRequest, SyntaxError>),
     /// WAIT: waits for the followers of the shards that the connection wrote to.
     WaitReplicas(fn(Args<'_>) -> Result<WaitRequest, SyntaxError>),
     /// CONFIG SET: changes settings of this node, and through the meta group those of the whole
@@ -99,7 +101,8 @@ impl Row {
             Parser::Write(parse) => Write(parse),
             Parser::ReadStreams(parse) => Handler::ReadStreams(parse),
             Parser::ReadGroup(parse) => Handler::ReadGroup(parse),
-            Parser::Select(parse) => Handler::Select(parse),
+            Parser::ReadSelection(parse) => Handler::ReadSelection(parse),
+            Parser::WriteSelection(parse) => Handler::WriteSelection(parse),
             Parser::Container { subcommands, .. } => {
                 let help = help(commands::help::of_dialect);
                 Container(
@@ -131,7 +134,10 @@ impl Row {
 
     /// Whether it may change keys.
     pub(super) fn changes_keys(&self) -> bool {
-        let is_proposed = matches!(self.handler, Write(_) | Script(_) | Handler::ReadGroup(_));
+        let is_proposed = matches!(
+            self.handler,
+            Write(_) | Script(_) | Handler::ReadGroup(_) | Handler::WriteSelection(_)
+        );
         is_proposed && !self.is_read_only_script()
     }
 

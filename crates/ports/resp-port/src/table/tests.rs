@@ -40,7 +40,8 @@ fn commands_for_shards_have_keys() {
                 | Write(_)
                 | Script(_)
                 | Handler::ReadGroup(_)
-                | Handler::Select(_)
+                | Handler::ReadSelection(_)
+                | Handler::WriteSelection(_)
                 | Transaction(Control::Watch)
         );
         let concerns_all_keys =

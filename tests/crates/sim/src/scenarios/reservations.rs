@@ -80,6 +80,7 @@ const CASES: &[(&[&str], &[&str])] = &[
             "XREADGROUP GROUP g c STREAMS k >",
             "XINFO STREAM k",
             "XINFO STREAM k FULL",
+            "XGROUP JOBS k g",
         ],
     ),
     (
@@ -169,7 +170,8 @@ const SHORT_CASES: &[(&[&str], &str)] = &[
          XGROUP DELCONSUMER k g LARGE; XGROUP DESTROY k g; XGROUP GETPOLICY k g; XGROUP PAUSE k g; \
          XGROUP REDRIVE {k}dead IDS 1 1; XGROUP RESUME k g; XGROUP SETID k g 0; XGROUP SETPOLICY k g; XLEN k; \
          XNACK k g FATAL IDS 1 1; XSCHEDULE k IN 9 f LARGE; XSETID k 9; XTRIM k MAXLEN 0; XUNSCHEDULE k n; \
-         XGROUP CANCEL k g 2; XGROUP COMPLETE k g 1 RESULT; XGROUP STATE k g 2; XGROUP SAVE k g LARGE 1 RESULT",
+         XGROUP CANCEL k g 2; XGROUP COMPLETE k g 1 RESULT; XGROUP STATE k g 2; XGROUP SAVE k g LARGE 1 RESULT; \
+         XGROUP CANCELJOBS k g STATE running; XGROUP REDRIVEJOBS k g",
     ),
 ];
 
@@ -199,12 +201,14 @@ fn data_commands(rows: &Value) -> BTreeSet<String> {
     names
 }
 
-/// The request alone, in a transaction, and in a script.
+/// The request alone, and where it is allowed in a transaction and in a script.
 fn forms_of(request: &str) -> Vec<Vec<String>> {
-    let mut forms = vec![
-        vec![request.to_owned()],
-        ["MULTI", "DEL nothing", request, "EXEC"].map(str::to_owned).into(),
-    ];
+    let alone = vec![request.to_owned()];
+    if name_of(request) == "xgroup|jobs" {
+        return vec![alone];
+    }
+    let mut forms =
+        vec![alone, ["MULTI", "DEL nothing", request, "EXEC"].map(str::to_owned).into()];
     if !NOT_IN_SCRIPTS.split(' ').any(|it| it == name_of(request)) {
         forms.push(vec![format!("EVAL return(redis.call(unpack(ARGV))) 1 k {request}")]);
     }
@@ -315,17 +319,6 @@ fn no_large_reply_is_sent_without_its_reservation() {
                     check(cluster, storing, &form, node, full).await;
                 }
             }
-        }
-    });
-}
-
-#[test]
-fn no_list_of_jobs_is_sent_without_its_reservation() {
-    scenario_with(with_node_without_shard, async |cluster| {
-        let [leader, _, outsider] = cluster.roles().await;
-        let storing = ["XADD k 1 f LARGE", "XGROUP CREATE k g 0"];
-        for (node, full) in [(leader, leader), (outsider, outsider), (outsider, leader)] {
-            check(cluster, &storing, &["XGROUP JOBS k g".to_owned()], node, full).await;
         }
     });
 }

@@ -65,7 +65,8 @@ impl Group {
     }
 
     /// With NEWESTWINS, the newest blocked job whose key has the same hash as that of the blocked job `id`, if that is a
-    /// later one. A job that has begun before neither is replaced nor replaces: a redrive may have appended it anew.
+    /// later one. A job that was delivered before is never replaced. It replaces no other either, since a redrive may
+    /// have appended it anew.
     pub(crate) fn successor_of(&self, id: EntryId) -> Option<EntryId> {
         let order =
             self.order.as_ref().filter(|_| self.has_newest_wins() && !self.has_begun(id))?;

@@ -97,6 +97,9 @@ impl Group {
     /// The version of a job that is open.
     pub(crate) fn version_of_open(&self, rules: Rules, now_ms: u64, id: EntryId) -> u64 {
         let pending = self.pending.get(&id).map(|it| self.state_of_pending(rules, now_ms, id, it));
+        // As in `job_state`, a job that is ahead of the group waits, unless a worker has it.
+        let pending =
+            pending.filter(|it| id <= self.meta.last_id || matches!(it, JobState::Running { .. }));
         self.version(id, &pending.unwrap_or(JobState::Waiting(WaitsFor::Turn)))
     }
 
