@@ -76,7 +76,7 @@ class Api(BaseHTTPRequestHandler):
         states = group.watch(job_id)
         first = next(states)
         self.send(200, "text/event-stream", b"")
-        with suppress(ConnectionError):
+        with suppress(ConnectionError, weir.Error):  # the browser then connects again
             for state in chain([first], states):
                 self.wfile.write(f"data: {json.dumps(shown(state))}\n\n".encode())
 

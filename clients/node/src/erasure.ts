@@ -4,7 +4,7 @@ import { idMessage } from "./entry";
 import type { EraseResponse__Output } from "./generated/weir/v1/EraseResponse";
 import type { Nodes } from "./nodes";
 import { pages } from "./pages";
-import { checkFlags, type EntrySelection, selectionMessage } from "./selection";
+import { checkFlags, type EntrySelection, refuseUnset, selectionMessage } from "./selection";
 
 /** Either `ids`, or at least one of the options with which `read` selects entries. */
 export interface EraseOptions extends EntrySelection {
@@ -31,7 +31,7 @@ export async function erase(nodes: Nodes, stream: string, options: EraseOptions)
   if (options.ids?.length === 0) throw new TypeError("an empty ids would match every entry");
   if ("state" in selection) throw new TypeError("an erasure can't select by a state, since that differs from group to group");
   checkFlags({ removeUnmatchedResults, dryRun });
-  const request = { stream, ids: ids.map((id) => idMessage(id)), ...selectionMessage(selection), removeUnmatchedResults, dryRun };
+  const request = { stream, ids: ids.map((id) => idMessage(id)), ...selectionMessage(refuseUnset(selection)), removeUnmatchedResults, dryRun };
   const call = (pageToken: Buffer) => nodes.call<EraseResponse__Output>((node, ...rest) => node.streams.erase({ ...request, pageToken }, ...rest), true);
   const erased: Erased = { entries: 0, deadLetters: 0, scheduled: 0, results: 0, unmatchedResults: 0 };
   for await (const step of pages(call)) {

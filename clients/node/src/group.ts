@@ -16,7 +16,7 @@ import type { Nodes } from "./nodes";
 import { fieldText, type StoredAs } from "./reading";
 import type { Warn } from "./runs";
 import { cancelJobs, type ListedJob, listJobs, redrive } from "./selected-jobs";
-import { checkFlags, type Selection, selectionMessage } from "./selection";
+import { checkFlags, refuseUnset, type Selection, selectionMessage } from "./selection";
 import type { SharedReads } from "./shared-reads";
 import type { SharedWrites } from "./shared-writes";
 import type { Tracing } from "./tracing";
@@ -161,9 +161,9 @@ export class Group<J extends Job = Job> {
   async create({ fromEnd, existOk, ...options }: GroupOptions = {}): Promise<this> {
     const position = fromEnd ? { end: true } : null;
     const request = { ...this.#names, policy: policyOf(this.stream, options), position };
-    const isNew = Boolean(request.policy.noProtect || options.startWithinMs || options.newestWins);
+    const needsNewestFormat = Boolean(request.policy.noProtect || options.startWithinMs || options.newestWins);
     try {
-      await this.#nodes.call(this.#nodes.inNewestFormat((node, ...rest) => node.groups.createGroup(request, ...rest), isNew), true);
+      await this.#nodes.call(this.#nodes.inNewestFormat((node, ...rest) => node.groups.createGroup(request, ...rest), needsNewestFormat), true);
     } catch (error) {
       if (!(existOk && error instanceof WeirError && error.reason === "GROUP_EXISTS")) throw error;
     }
@@ -226,7 +226,7 @@ export class Group<J extends Job = Job> {
     const { dryRun = false, ...unknown } = others;
     refuseUnknown(unknown);
     checkFlags({ dryRun });
-    return cancelJobs(this.#nodes, { ...this.#names, selection: this.#selection(which), reason, dryRun });
+    return cancelJobs(this.#nodes, { ...this.#names, selection: this.#selection(refuseUnset(which)), reason, dryRun });
   }
 
   async #cancelOne(job: NameFields, reason: string): Promise<JobState> {
@@ -250,7 +250,7 @@ export class Group<J extends Job = Job> {
    */
   async redrive({ addMissing = false, afresh = false, ...selection }: RedriveOptions = {}): Promise<{ redriven: number; kept: number }> {
     checkFlags({ afresh });
-    return redrive(this.#nodes, { ...this.#names, selection: this.#selection(selection), addMissing, afresh });
+    return redrive(this.#nodes, { ...this.#names, selection: this.#selection(refuseUnset(selection)), addMissing, afresh });
   }
 
   #selection({ having, ...others }: Selection): SelectionMessage {
@@ -284,6 +284,7 @@ function policyOf(stream: string, options: PolicyOptions): Policy {
   const { ackWaitMs = 30_000, backoffMs = [], maxDeliver, deadLetter, protect, startWithinMs, newestWins, ...others } = options;
   const { orderBy, maxPending, jitterPercent, fairBy, perKey, rate, maxBacklog, priorityBy, keepOutcomesMs, ...rest } = others;
   refuseUnknown(rest);
+  checkFlags({ newestWins: newestWins ?? false });
   const usualDeadLetter = stream.includes("}") ? `${stream}:dead` : `{${stream}}:dead`;
   // Unset, these parts accept what an operator has added.
   const unlessEmpty = <T extends object>(part: T) => (Object.values(part).some(Boolean) ? part : null);

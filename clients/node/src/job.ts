@@ -75,13 +75,17 @@ export class Job extends Entry {
    * outage. The value survives retries and a killed worker, and `state` and `watch` show it. Throws `JobLost` if the job is no longer this worker's.
    */
   save(value: unknown): Promise<void> {
+    const saving = this.#save(value);
+    // If nobody awaits a save, the loss of its job must not end the process as an unhandled rejection.
+    saving.catch((error) => error instanceof JobLost || process.emitWarning(`a save has failed: ${error.message}`, "WeirWarning"));
+    return saving;
+  }
+
+  async #save(value: unknown): Promise<void> {
     const json = storedJson(value ?? null);
     if (json.length > SAVED_BYTES_MAX) throw new RangeError(`the value has ${json.length} bytes as JSON, and a job can save at most ${SAVED_BYTES_MAX}`);
+    await this.#send?.(json);
     this.#saved = json;
-    const saving = this.#send?.(json) ?? Promise.resolve();
-    // If nobody awaits a save, the loss of its job must not end the process as an unhandled rejection.
-    saving.catch(() => {});
-    return saving;
   }
 
   override toJSON(): ReturnType<Entry["toJSON"]> & { deliveries: number } {

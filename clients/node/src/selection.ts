@@ -1,4 +1,4 @@
-// The conditions by which an erasure selects entries, and the calls for many jobs select those.
+// The conditions that select entries for an erasure, or jobs to list, cancel or redrive.
 
 import { idBefore, idMessage, refuseUnknown } from "./entry";
 import type { Selection as SelectionMessage } from "./generated/weir/v1/Selection";
@@ -17,6 +17,12 @@ export function selectionMessage({ after, since, before, where, having, state, .
   refuseUnknown(unknown);
   if ([where, having, state].includes("")) throw new TypeError("an empty where, having or state would match every entry");
   return { ...selectionOf({ after, since, where, having }), end: before === undefined ? null : idBefore(idMessage(before)), state };
+}
+
+/** For a call that changes what it selects. A condition that is undefined by a slip would leave a wider selection than was meant. */
+export function refuseUnset<T extends object>(selection: T): T {
+  for (const [name, value] of Object.entries(selection)) if (value == null) throw new TypeError(`${name} is ${value}; leave it out to select without it`);
+  return selection;
 }
 
 /** The encoder would make true of the text "false". */

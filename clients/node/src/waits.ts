@@ -79,13 +79,13 @@ export async function readJob({ nodes, reads }: Sources, names: Names, { id, req
 
 /** A wait for a job's end, or the waits of a watch for its changes. */
 export class Waiting {
-  /** A request gives way to the job's id once that is known, since the stream may forget the request. */
+  /** A request is replaced by the job's id once that is known, since the stream may forget the request. */
   #job: NameFields;
   readonly #signal: AbortSignal | undefined;
   readonly beganAt = performance.now();
   readonly timeoutMs: number;
 
-  /** Only a watch has a `seenVersion`, and ends each of its waits at another. It begins with "0", which no job has. */
+  /** `seenVersion` is the version that a watch has last returned; at first "0", which no job has. A plain wait has none. */
   constructor(private readonly sources: Sources, private readonly names: Names, job: JobName, options: WaitOptions, public seenVersion?: string) {
     const { timeoutMs, signal, ...rest } = checkedOptions(options, "{ timeoutMs: 30_000 }");
     refuseUnknown(rest);

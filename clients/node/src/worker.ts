@@ -201,20 +201,21 @@ export class Worker {
     const now = performance.now();
     if (revokedTokens.length > 0) this.#runs.revoke(new Set(revokedTokens), now);
     const ackWaitMs = Number(stated) || Infinity;
-    // A third of the time leaves two thirds for a failover.
-    const extendEveryMs = ackWaitMs / 3;
-    const extendAt = now + extendEveryMs;
-    const taken: Run[] = [];
-    for (const message of deliveries) {
-      const lost = new AbortController();
-      const job = new Job(message, lost, (value) => this.#save(run, value, savedBytesMax > 0));
-      const { token } = message;
-      const delivery = { token, count: job.deliveries, rules, extendEveryMs, extendAt, ackWaitMs, extendedAt: now, wasLate: false, wasRefused: false };
-      const run: Run = { job, delivery, ticksCount: undefined, lost, isLost: false, savesCount: 0 };
-      if (this.#runs.take(run)) taken.push(run);
-    }
+    const taken = deliveries.map((it) => this.#runOf(it, rules, ackWaitMs, now, savedBytesMax > 0)).filter((run) => this.#runs.take(run));
     this.#starting = this.#starting.then(() => this.#start(taken));
     this.#wake();
+  }
+
+  /** It is a method of its own so that the job's closure keeps no other job of its response in memory. */
+  #runOf(message: ConsumeResponse__Output["deliveries"][number], rules: ConsumeResponse__Output["retryRules"], ackWaitMs: number, now: number, canSave: boolean): Run {
+    // A third of the time leaves two thirds for a failover.
+    const extendEveryMs = ackWaitMs / 3;
+    const lost = new AbortController();
+    const job = new Job(message, lost, (value) => this.#save(run, value, canSave));
+    const { token } = message;
+    const delivery = { token, count: job.deliveries, rules, extendEveryMs, extendAt: now + extendEveryMs, ackWaitMs, extendedAt: now, wasLate: false, wasRefused: false };
+    const run: Run = { job, delivery, ticksCount: undefined, lost, isLost: false, savesCount: 0 };
+    return run;
   }
 
   #save(run: Run, value: Buffer, canSave: boolean): Promise<void> {

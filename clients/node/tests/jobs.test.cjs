@@ -56,6 +56,13 @@ test("waits share one listener of their signal, and end clearly when the client 
   await Promise.all([assert.rejects(group.wait(id), /the client is closed/), client.close()]);
 });
 
+test("a condition that is undefined changes nothing", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare();
+  const slip = { where: "a", having: undefined };
+  for (const call of [() => group.cancel(slip), () => group.redrive(slip), () => client.erase("jobs", slip)]) await assert.rejects(call, /having is undefined/);
+});
+
 test("each job of a batch gets its result, however large they are together", async (t) => {
   const { client } = await temporaryServer(t);
   const group = await client.group("jobs", "g").declare({ keepOutcomesMs: HOUR_MS });

@@ -2,6 +2,7 @@
 
 import threading
 from dataclasses import dataclass
+from functools import partial
 
 import pytest
 
@@ -47,6 +48,13 @@ def test_a_wait_fails_if_its_time_is_over_or_no_outcome_can_come(weir_client: we
         group.cancel(job_id.partition("-")[0])
     with pytest.raises(weir.Error, match="not exist"):
         weir_client.group("jobs", "other").wait(job_id)
+
+
+def test_a_condition_that_is_none_changes_nothing(weir_client: weir.Client) -> None:
+    group = weir_client.group("jobs", "g").declare()
+    for call in (group.cancel, group.redrive, partial(weir_client.erase, "jobs")):
+        with pytest.raises(TypeError, match="`having` is None"):
+            call(where="a", having=None)
 
 
 def test_each_job_of_a_batch_gets_its_result_however_large_they_are_together(weir_client: weir.Client) -> None:

@@ -24,6 +24,7 @@ enum Letters {
     Ids(Vec<EntryId>),
     /// With the token of the next page.
     Selected(Selection, Bytes),
+    NoneLeft,
 }
 
 /// The result of a redrive, which makes dead letters pending again, or of one of its steps.
@@ -33,6 +34,16 @@ pub struct Redriven {
     pub redriven: u64,
     /// Dead letters that stay, because their entries no longer exist.
     pub kept: u64,
+}
+
+impl Letters {
+    fn are_done(&self) -> bool {
+        match self {
+            Self::Ids(ids) => ids.is_empty(),
+            Self::Selected(..) => false,
+            Self::NoneLeft => true,
+        }
+    }
 }
 
 impl Redrive {
@@ -85,7 +96,7 @@ impl ConsumerGroup {
     /// dead letters stay, an error follows the last step.
     pub fn redrive_with(&self, redrive: Redrive) -> BoxStream<'static, Result<Redriven, Error>> {
         let next = |(group, mut left, mut sum): (Self, Redrive, Redriven)| async move {
-            if left.letters == Letters::Ids(Vec::new()) {
+            if left.letters.are_done() {
                 return sum.check_complete(left.add_missing).map(|()| None);
             }
             let step = group.redrive_step(&mut left).await?;
@@ -104,6 +115,7 @@ impl ConsumerGroup {
                 message.ids =
                     ids.drain(..ids.len().min(limits::REDRIVE_IDS)).map(Into::into).collect();
             }
+            Letters::NoneLeft => {}
             Letters::Selected(selection, page_token) => {
                 message.selection =
                     Some(selection.clone().checked()?).filter(|it| *it != v1::Selection::default());
@@ -116,9 +128,9 @@ impl ConsumerGroup {
         }
         let step = self.client.unary(Effect::Write, message, method!(groups, redrive)).await?;
         match &mut left.letters {
-            Letters::Ids(_) => {}
+            Letters::Ids(_) | Letters::NoneLeft => {}
             Letters::Selected(..) if step.next_page_token.is_empty() => {
-                left.letters = Letters::Ids(Vec::new())
+                left.letters = Letters::NoneLeft
             }
             Letters::Selected(_, page_token) => *page_token = step.next_page_token,
         }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::warning::warn;
 use crate::{Detail, EntryId, Error, Lost};
 
 /// The one value that a job can save. It survives retries and a killed worker, and [`JobState::saved`](crate::JobState::saved)
@@ -43,8 +44,9 @@ pub(crate) struct Save {
 }
 
 impl SavedValue {
-    /// The value of a job that the calling handler of a [`Worker`](crate::Worker) has got; see [`Lost::of`]. Elsewhere, as in a
-    /// unit test, it is kept only in memory.
+    /// The value of a job that the calling handler of a [`Worker`](crate::Worker) has got; see [`Lost::of`]. Call this in the
+    /// handler, and pass the result to any task that the handler spawns. Elsewhere, as in a unit test, the value is kept only in
+    /// memory, and each save warns.
     pub fn of(id: EntryId) -> Self {
         Self(Lost::of(id))
     }
@@ -79,6 +81,10 @@ impl SavedValue {
             };
             let message = || format!("the job {id} is no longer this worker's");
             saved.ok_or_else(|| Error::Refused(Detail::because("JOB_LOST", message())))??;
+        } else {
+            warn(format_args!(
+                "the value is saved only in memory, since `SavedValue::of` was not called in its job's handler"
+            ));
         }
         *lost.saver().value.lock() = Some(value);
         Ok(())

@@ -1,4 +1,4 @@
-//! `Selection`: the conditions by which an erasure selects entries, and the calls for many jobs select those.
+//! `Selection`: the conditions that select entries for an erasure, or jobs to list, cancel or redrive.
 
 use std::ops::RangeInclusive;
 use std::time::SystemTime;
@@ -14,7 +14,10 @@ use crate::{Detail, EntryId, Error};
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
 pub struct Selection {
+    /// It lacks the range, which is in `after` and `end`.
     message: v1::Selection,
+    after: Option<EntryId>,
+    end: Option<EntryId>,
     /// A condition that is empty by a slip would leave a wider selection than was meant.
     has_empty_condition: bool,
 }
@@ -29,15 +32,15 @@ impl Selection {
 
     /// Selects only entries in this range. [`EntryId::MIN`] and [`EntryId::MAX`] set no condition.
     pub fn within(mut self, ids: RangeInclusive<EntryId>) -> Self {
-        self.message.after = ids.start().previous().map(Into::into);
-        self.message.end = Some(*ids.end()).filter(|end| *end != EntryId::MAX).map(Into::into);
+        self.after = self.after.max(ids.start().previous());
+        self.end =
+            self.end.into_iter().chain([*ids.end()]).min().filter(|end| *end != EntryId::MAX);
         self
     }
 
     /// Selects only entries from this time on.
-    pub fn since(mut self, time: SystemTime) -> Self {
-        self.message.after = EntryId::new(ms(since_epoch(time)), 0).previous().map(Into::into);
-        self
+    pub fn since(self, time: SystemTime) -> Self {
+        self.within(EntryId::new(ms(since_epoch(time)), 0)..=EntryId::MAX)
     }
 
     /// Selects only entries that contain this text, or that have the field `NAME=VALUE`.
@@ -58,7 +61,11 @@ impl Selection {
         if self.has_empty_condition {
             return Err(empty_condition());
         }
-        Ok(self.message)
+        Ok(v1::Selection {
+            after: self.after.map(Into::into),
+            end: self.end.map(Into::into),
+            ..self.message
+        })
     }
 }
 
@@ -66,4 +73,19 @@ pub(crate) fn empty_condition() -> Error {
     Error::Invalid(Detail::new(
         "an empty list of ids, text, field or state would match every entry",
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_further_range_never_widens_a_selection() {
+        let id = |ms| EntryId::new(ms, 1);
+        let selection = Selection::default().within(id(5)..=id(7)).within(EntryId::MIN..=id(9));
+        assert_eq!(
+            selection.since(SystemTime::UNIX_EPOCH),
+            Selection::default().within(id(5)..=id(7))
+        );
+    }
 }

@@ -24,12 +24,13 @@ pub(crate) enum Repeating {
     IfUnsent,
 }
 
-/// What a write changes: a scheduled entry by its name or request id, or a job by its group and its id.
+/// What a write changes: a scheduled entry by its name or request id, or a job by its group, and its id or request id.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Name {
     pub(crate) stream: Bytes,
     name: Bytes,
     job: Option<v1::EntryId>,
+    request: Option<v1::JobRequest>,
 }
 
 impl Name {
@@ -42,7 +43,8 @@ impl Name {
             Write::Unschedule(it) => (&it.stream_bytes, &it.name_bytes, None),
             Write::CancelJob(it) => (&it.stream_bytes, &it.group_bytes, it.id),
         };
-        Self { stream: stream.clone(), name: name.clone(), job }
+        let request = if let Write::CancelJob(it) = write { it.request.clone() } else { None };
+        Self { stream: stream.clone(), name: name.clone(), job, request }
     }
 }
 

@@ -7,7 +7,7 @@ from typing import Unpack
 from ._cursor import StoredAs
 from ._entry import bytes_of, id_message
 from ._nodes import Call, Calls
-from ._selection import EntrySelection, selection_fields
+from ._selection import EntrySelection, refuse_unset, selection_fields
 from .v1.streams_pb2 import EraseRequest
 
 
@@ -44,6 +44,7 @@ def erase(
     id_messages = None if ids is None else [id_message(it) for it in ids]
     if id_messages == []:
         raise ValueError("an empty `ids` would match every entry")
+    refuse_unset(selection)
     selected = selection_fields(stored_as, **selection)
     request = EraseRequest(stream=stream, ids=id_messages, remove_unmatched_results=remove_unmatched_results, dry_run=dry_run, **selected)
     counts = {field.name: 0 for field in fields(Erased)}

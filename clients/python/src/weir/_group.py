@@ -13,7 +13,7 @@ from ._selected_jobs import ListedJob, Redriven
 from ._selection import Selection
 from ._steps import drive
 from ._transport import Transport
-from ._waits import Wait, first_reads, long_polls
+from ._waits import FIRST_READ_TIME, Wait, first_reads, long_polls
 from ._worker import Worker
 from ._worker_plan import WorkerPlan
 
@@ -68,7 +68,12 @@ class Group(GroupCalls[Transport, Worker, JobType]):
 
     def _next_state(self, wait: Wait) -> JobState:
         transport = self._transport
-        state = drive(first_reads(wait), lambda step: transport.call(step) if isinstance(step, Call) else transport.perform(step))
+
+        def perform(step: Call | float) -> object:
+            time_limit = max(wait.left_of(wait.time_limit), FIRST_READ_TIME)
+            return transport.call(step, time_limit) if isinstance(step, Call) else transport.perform(step)
+
+        state = drive(first_reads(wait), perform)
         return state or drive(long_polls(transport.nodes, wait), transport.perform)
 
     def jobs(self, **selection: Unpack[Selection]) -> Iterator[ListedJob]:

@@ -22,7 +22,7 @@ from ._selected_jobs import (
     redrive,
     selection_message,
 )
-from ._selection import Selection
+from ._selection import Selection, refuse_unset
 from ._tracing import Tracing
 from ._waits import Wait, read_job
 from ._worker_plan import WorkerPlan
@@ -132,9 +132,9 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
             policy.dead_letter_stream = f"{self.stream}:dead" if "}" in self.stream else f"{{{self.stream}}}:dead"
         position = groups_pb2.Position(end=True) if from_end else None
         request = groups_pb2.CreateGroupRequest(stream=self.stream, group=self.name, policy=policy, position=position)
-        is_new = bool(policy.no_protect or policy.start_within_ms or policy.newest_wins)
+        needs_newest = bool(policy.no_protect or policy.start_within_ms or policy.newest_wins)
         try:
-            yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True, needs_newest_format=is_new)
+            yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True, needs_newest_format=needs_newest)
         except Error as error:
             if not (exist_ok and error.reason == "GROUP_EXISTS"):
                 raise
@@ -155,6 +155,7 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         others: dict[str, Any] = dict(options)
         request = {name: others.pop(name) for name in ByRequest.__optional_keys__ & others.keys()}
         if job_id is None and not request and others:
+            refuse_unset(others)
             dry_run = others.pop("dry_run", False)
             return (yield from cancel_selected((self.stream, self.name), self._selection(cast(Selection, others)), str(reason), dry_run))
         if others:
@@ -171,6 +172,7 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         return JobListing((self.stream, self.name), self._selection(selection), self._convert)
 
     def _redrive(self, add_missing: bool, afresh: bool, selection: Selection) -> Calls[Redriven]:
+        refuse_unset(selection)
         return redrive((self.stream, self.name), self._selection(selection), add_missing, afresh)
 
     def _selection(self, selection: Selection) -> groups_pb2.Selection:

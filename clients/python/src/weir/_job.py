@@ -71,7 +71,7 @@ class Job(Entry):
         """
         encoded = checked_json(value)
         vars(self)["_saved"] = encoded
-        return save_by(vars(self).get("_send_save"), encoded)
+        return save_by(vars(self).get("_send_save", _refuse_save), encoded)
 
     def __getstate__(self) -> dict[str, Any]:
         # A copy in another process has no worker.
@@ -104,7 +104,7 @@ class Snooze(Exception):
 
 
 def _refuse_save(_: object) -> None:
-    raise RuntimeError("a copy of a job can't save; only the job that the handler has got can")
+    raise RuntimeError("only the job that a handler has got can save, or one from `weir.testing.make_job`; a copy can't")
 
 
 def raw_saved_of(job: Job) -> bytes | None:

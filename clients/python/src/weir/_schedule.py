@@ -31,8 +31,8 @@ class When(TypedDict, total=False):
 
 def schedule(stream: str, fields: Fields, when: When, timeout: float, tracing: Tracing) -> Calls[str]:
     request = _request(stream, fields, when)
-    is_new = bool(request.request_id or request.wait_ms_max)
-    call = Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout), may_share=True, needs_newest_format=is_new)
+    needs_newest = bool(request.request_id or request.wait_ms_max)
+    call = Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout), may_share=True, needs_newest_format=needs_newest)
     try:
         with tracing.sending(stream, request):
             scheduled = yield call

@@ -1,5 +1,6 @@
-"""The conditions by which an erasure selects entries, and the calls for many jobs select those."""
+"""The conditions that select entries for an erasure, or jobs to list, cancel or redrive."""
 
+from collections.abc import Mapping
 from typing import Any, TypedDict
 
 from ._cursor import FieldFilter, StoredAs, field_text, option_text
@@ -19,6 +20,12 @@ class Selection(EntrySelection, total=False):
     """For dead jobs, `after`, `since` and `before` concern the time of their death."""
 
     state: StateName
+
+
+def refuse_unset(selection: Mapping[str, object]) -> None:
+    """For a call that changes what it selects. A condition that is None by a slip would leave a wider selection than was meant."""
+    if unset := [name for name, value in selection.items() if value is None]:
+        raise TypeError(f"`{unset[0]}` is None; leave it out to select without it")
 
 
 def selection_fields(

@@ -1,5 +1,6 @@
 """Performs the steps of calls by blocking."""
 
+import math
 import os
 import threading
 import time
@@ -55,11 +56,12 @@ class Transport:
     def run(self, calls: Calls[_T]) -> _T:
         return drive(calls, self.call)
 
-    def call(self, call: Call) -> Any:  # noqa: ANN401
+    def call(self, call: Call, time_limit: float = math.inf) -> Any:  # noqa: ANN401
+        """`time_limit` can shorten the client's timeout."""
         may_share = call.may_share and not self._nodes.may_lack_format_for(call)
         if isinstance(call.request, SmallRead) and may_share and (response := self.read_shared(call.request)) is not None:
             return response
-        return drive(self.nodes.attempts(call, time.monotonic() + self.timeout), self.perform)
+        return drive(self.nodes.attempts(call, time.monotonic() + min(self.timeout, time_limit)), self.perform)
 
     def read_shared(self, request: SmallRead) -> Any:  # noqa: ANN401
         """Returns the response, or None if the read needs a call of its own."""

@@ -31,10 +31,10 @@ Names = tuple[str, str]
 class Wait:
     names: Names
     job: JobName
-    """A request gives way to the job's id once that is known, since the stream may forget the request."""
+    """A request is replaced by the job's id once that is known, since the stream may forget the request."""
     timeout: float | None
     seen_version: int | None = None
-    """Only a watch has one, and ends each of its waits at another. It begins with 0, which no job has."""
+    """The version that a watch has last returned; at first 0, which no job has. None for a plain wait."""
     began: float = field(default_factory=time.monotonic)
 
     @property
@@ -85,8 +85,8 @@ def read_job(names: Names, name: JobName, *, needs_version: bool = False) -> Cal
         request.request.CopyFrom(name)
     else:
         request.ids.append(name)
-    is_new = needs_version or request.HasField("request")
-    job: groups_pb2.Job = (yield Call(lambda node: node.groups.GetJobs, request, repeatable=True, may_share=True, needs_newest_format=is_new)).jobs[0]
+    needs_newest = needs_version or request.HasField("request")
+    job: groups_pb2.Job = (yield Call(lambda node: node.groups.GetJobs, request, repeatable=True, may_share=True, needs_newest_format=needs_newest)).jobs[0]
     return job
 
 

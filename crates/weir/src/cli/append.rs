@@ -35,7 +35,7 @@ pub(crate) struct Later {
     /// Replace the entry that is scheduled under --name.
     #[arg(long, requires = "name")]
     pub(crate) replace: bool,
-    /// With --replace, the entry is due at most this long after the first of those that have replaced each other.
+    /// With --replace, don't put the entry off for longer than this after it was first scheduled.
     #[arg(long, value_name = "DURATION", requires = "replace", conflicts_with_all = ["every", "cron"], value_parser = duration)]
     pub(crate) max_wait: Option<Duration>,
     /// In place of --name, an id of your own for this request. Repeating it schedules nothing, even after the entry is due.

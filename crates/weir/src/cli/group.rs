@@ -385,7 +385,7 @@ pub(crate) struct Watch {
 /// Cancel jobs. Other groups still get their entries.
 ///
 /// With ids, it shows the state in which each job was, and the exit code is 1 if one is unknown. With a selection, it counts
-/// what matches, and asks. It leaves out what is appended meanwhile.
+/// what matches, and asks. It then cancels all that matches when you answer.
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("which").required(true).multiple(true).args(["ids", "request_id", "state"]).args(Selection::ARGS))]
 #[command(group = ArgGroup::new("named").multiple(true).args(["ids", "request_id"]).conflicts_with_all(["state", "Selection", "dry_run"]))]
