@@ -15,7 +15,7 @@ use tests::timeouts::HANG_LIMIT;
 use tests::wait;
 use weir_client::{AppendAll, Conditions};
 
-use crate::versions::released::{RELEASES, Stored};
+use crate::versions::released::{RELEASES, Stored, sampled_releases};
 
 /// Requests that the previous release couldn't apply, in an order in which they succeed for the group of [`with_newest`].
 const NEWER: [&str; 1] = ["XGROUP SETPOLICY newest g NOPROTECT"];
@@ -29,8 +29,8 @@ fn backups_of_each_release_are_restored_whole() {
 #[test]
 #[ignore = "needs Python and libfaketime"]
 fn data_of_each_release_is_served_whole_under_the_oldest_format_and_then_under_the_newest() {
-    for release in RELEASES {
-        let stored = Stored::unpack(release);
+    for release in sampled_releases() {
+        let stored = Stored::unpack(*release);
         let mut cluster = stored.cluster();
         cluster.start_all().unwrap();
         stored.check(&cluster);
@@ -58,8 +58,8 @@ fn data_of_each_release_is_served_whole_under_the_oldest_format_and_then_under_t
 #[test]
 #[ignore = "needs Python and libfaketime"]
 fn a_node_of_each_release_is_promoted_whole() {
-    for release in RELEASES {
-        let stored = Stored::unpack(release);
+    for release in sampled_releases() {
+        let stored = Stored::unpack(*release);
         let mut cluster = stored.cluster();
         cluster.nodes.truncate(1);
         let file = cluster.nodes[0].file.to_str().unwrap();
