@@ -28,7 +28,7 @@ fn backups_of_each_release_are_restored_whole() {
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
-fn data_of_each_release_is_served_whole_under_the_oldest_format_and_then_under_the_newest() {
+fn data_of_a_release_is_served_whole_under_the_oldest_format_and_then_under_the_newest() {
     for release in sampled_releases() {
         let stored = Stored::unpack(*release);
         let mut cluster = stored.cluster();
@@ -57,7 +57,7 @@ fn data_of_each_release_is_served_whole_under_the_oldest_format_and_then_under_t
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
-fn a_node_of_each_release_is_promoted_whole() {
+fn a_node_of_a_release_is_promoted_whole() {
     for release in sampled_releases() {
         let stored = Stored::unpack(*release);
         let mut cluster = stored.cluster();
