@@ -1,5 +1,7 @@
 //! The cluster's status, its upgrade, and the replacement of a node.
 
+use std::sync::atomic::Ordering;
+
 use futures::Stream;
 use tonic::codec::Streaming;
 use tonic::{Response, Status};
@@ -64,13 +66,16 @@ impl Client {
         only.call(Effect::Read, attempt).await
     }
 
+    /// Also remembers the format, so that no later call has to ask for it.
     pub(crate) async fn brief_status_of(
         &self,
         node: ChosenNode,
     ) -> Result<Response<NodeStatus>, Status> {
         let mut request = self.request(v1::StatusRequest {});
         request.metadata_mut().insert(v1::BRIEF, 1.into());
-        node.cluster().status(request).await
+        let response = node.cluster().status(request).await?;
+        self.0.format.fetch_max(response.get_ref().format, Ordering::Relaxed);
+        Ok(response)
     }
 
     /// Returns whether the current node reports itself ready.
@@ -79,7 +84,7 @@ impl Client {
     ///
     /// If no node answers or the password is wrong.
     pub async fn ready(&self) -> Result<bool, Error> {
-        Ok(self.status().await?.ready)
+        Ok(self.brief_status().await?.ready)
     }
 
     /// Enables the newest format that all members know, and returns its number. Afterwards no node

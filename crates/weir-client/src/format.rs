@@ -68,7 +68,6 @@ impl Client {
         };
         let used =
             self.call_with(retries, Route::AnyNode, Effect::Read, attempt).await?.format.max(1);
-        self.0.format.fetch_max(used, Ordering::Relaxed);
         if used >= needed {
             return Ok(());
         }

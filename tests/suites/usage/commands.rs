@@ -5,9 +5,27 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use tests::cluster::weir_command;
+use tests::program::Program;
 use tests::shell::{printed, refused};
+use tests::timeouts::HANG_LIMIT;
 
 use crate::one_node;
+
+/// A full status hashes every key, and the node's shards do nothing else meanwhile.
+#[tokio::test]
+async fn a_command_connects_without_making_the_node_hash_its_keys() {
+    let node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut append = weir_command().unwrap();
+    append.args(["append", "-s", "s", "n", "1", "--node", &node.local_addr().unwrap().to_string()]);
+    let dir = tempfile::tempdir().unwrap();
+    let _running = Program::start(append, dir.path().join("output"));
+    let first_call = async {
+        let mut connection = h2::server::handshake(node.accept().await.unwrap().0).await.unwrap();
+        connection.accept().await.unwrap().unwrap().0
+    };
+    let call = tokio::time::timeout(HANG_LIMIT, first_call).await.unwrap();
+    assert!(call.headers().contains_key(weir_proto::v1::BRIEF), "{call:?}");
+}
 
 #[test]
 fn spaces_may_separate_the_nodes_as_in_the_libraries() {

@@ -25,7 +25,7 @@ pub(super) fn run(command: &Command) -> Result<(), CommandError> {
 async fn clients(args: &Cluster) -> Result<Vec<(u64, Client)>, CommandError> {
     let failed = |error| cluster::failed(args, &error);
     let client = cluster::connect(args).await?;
-    let status = client.status().await.map_err(failed)?;
+    let status = client.brief_status().await.map_err(failed)?;
     let only = |node: Node| Ok((node.id, client.only(node.grpc).map_err(failed)?));
     status.nodes.into_iter().map(only).collect()
 }

@@ -50,7 +50,7 @@ async fn manifest(args: &Backup, client: &Client) -> Result<Manifest, Error> {
     let began_ms = SystemClock.wall_ms();
     let data =
         if args.stream.is_empty() { client.back_up_cluster().await? } else { Default::default() };
-    let status = client.status().await?;
+    let status = client.brief_status().await?;
     // Without placements, only a ready node is sure to list every shard.
     if status.placements.is_empty() && !status.ready {
         return Err(Error::Unavailable(weir_client::Detail {
@@ -96,7 +96,7 @@ pub(super) async fn from_any_replica(
         if round > 0 {
             tokio::time::sleep(ROUND_PAUSE).await;
         }
-        let status = client.status().await.map_err(|error| cluster::failed(args, &error))?;
+        let status = client.brief_status().await.map_err(|error| cluster::failed(args, &error))?;
         for replica in replicas(client, &status, shard) {
             match copy_from(&replica).await {
                 Ok(()) => return Ok(()),

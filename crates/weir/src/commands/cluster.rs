@@ -80,7 +80,7 @@ async fn connect_to_first(args: &Cluster) -> Result<(Client, NodeStatus), Comman
     args.nodes().iter().try_for_each(|node| check(node))?;
 
     let client = client(args, args.addresses())?;
-    let mut answer = pin!(client.status());
+    let mut answer = pin!(client.brief_status());
     let answered = match timeout(PORT_CHECK_DELAY, &mut answer).await {
         Ok(answered) => answered,
         Err(_) => {
@@ -127,7 +127,7 @@ async fn connect_past_old(
         )));
     }
     let client = client(args, newer.into_iter().map(|(address, _)| address))?;
-    let status = client.status().await.map_err(|error| unreachable(args, &error))?;
+    let status = client.brief_status().await.map_err(|error| unreachable(args, &error))?;
     Ok((client, status))
 }
 
@@ -201,7 +201,7 @@ pub(super) async fn report_delay<T>(
 
 /// Describes why a call has no reply yet, as a text for the user.
 pub(super) async fn obstacle(client: &Client) -> String {
-    let reason = match timeout(DELAY_REPORTED, client.status()).await {
+    let reason = match timeout(DELAY_REPORTED, client.brief_status()).await {
         Ok(Ok(status)) => obstacle_in(&status),
         _ => "no node answers".to_owned(),
     };

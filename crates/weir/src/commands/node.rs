@@ -106,7 +106,7 @@ fn with_client<T>(
 pub(super) async fn connect_to_all(args: &Cluster) -> Result<Client, CommandError> {
     let known = cluster::connect(args)
         .await?
-        .status()
+        .brief_status()
         .await
         .map_err(|error| cluster::failed(args, &error))?;
     let others = known
@@ -153,7 +153,7 @@ fn add(args: &Add) -> Result<(), CommandError> {
 }
 
 async fn remove(client: &Client, args: &Cluster, id: u64) -> Result<String, Error> {
-    let advice = data_dir_advice(args, &client.status().await?, id).await;
+    let advice = data_dir_advice(args, &client.brief_status().await?, id).await;
     client.remove_node(id).await?;
     watch(client, |status| leaving(status, id)).await?;
     Ok(format!("node {id} is removed; {advice}"))
@@ -221,7 +221,7 @@ fn replace(args: &Replace, config: &Path) -> Result<(), CommandError> {
     change(&args.cluster, async |client| {
         let old = named::id_of(client, &args.old).await?;
         // Any other request is refused, or repeats one that was recorded.
-        let nodes = client.status().await?.nodes;
+        let nodes = client.brief_status().await?.nodes;
         if nodes.iter().any(|node| node.id == old && (args.living || !node.connected)) {
             newcomer.check_skipped_ids(client).await?;
             wait_until_reached(client, &args.cluster, &new).await?;

@@ -18,7 +18,7 @@ const TIMEOUTS: [Duration; 3] =
 pub(super) async fn id_of(client: &Client, node: &IdOrName) -> Result<u64, Error> {
     match node {
         IdOrName::Id(id) => Ok(*id),
-        IdOrName::Name(name) => Ok(with_name(&client.status().await?, name)?.1.id),
+        IdOrName::Name(name) => Ok(with_name(&client.brief_status().await?, name)?.1.id),
     }
 }
 
@@ -29,7 +29,7 @@ pub(super) async fn renewal(
     args: &Cluster,
     name: &str,
 ) -> Result<Replacement, Error> {
-    let status = client.status().await?;
+    let status = client.brief_status().await?;
     let (oldest, newest) = with_name(&status, name)?;
     if oldest.id != newest.id {
         return Ok(Replacement { old: oldest.id, new: newest.clone() });
@@ -52,7 +52,7 @@ async fn check_emptied(args: &Cluster, name: &str, address: &str) -> Result<(), 
     for timeout in TIMEOUTS {
         let only = std::iter::once(address.to_owned());
         let Ok(client) = cluster::client_within(timeout, args, only) else { break };
-        match client.status().await {
+        match client.brief_status().await {
             Ok(NodeStatus { node_id, .. }) => {
                 return Err(refused(format!("node {node_id} answers at {address}, with its data")));
             }

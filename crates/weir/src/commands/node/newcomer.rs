@@ -46,7 +46,7 @@ impl Newcomer {
     /// a node with such an id is running and waits to join. The id of an unreachable node, such as one with a
     /// wrong address, may be skipped.
     pub(super) async fn check_skipped_ids(&self, client: &Client) -> Result<(), Error> {
-        let status = client.status().await?;
+        let status = client.brief_status().await?;
         let next = status.node_id_next;
         let id = self.node.id;
         let refused = |why: String| {

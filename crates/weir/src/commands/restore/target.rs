@@ -49,7 +49,7 @@ impl<'a> Target<'a> {
             client.restore(RestoreRequest::default()).await?;
             let past =
                 client.record_restore(None).await?.map_or(Past::NeverRestored, Past::Restored);
-            Ok((client.status().await?, defaults_of(&client).await?, past))
+            Ok((client.brief_status().await?, defaults_of(&client).await?, past))
         };
         let (status, defaults, past) = read.await.map_err(|error| cluster::failed(args, &error))?;
         Ok(Self { args, client, id: status.cluster_id, format: status.format, defaults, past })

@@ -27,7 +27,7 @@ pub(super) fn run(args: &LowerClock) -> Result<(), CommandError> {
     crate::runtime::block_on(async {
         let client = cluster::connect(&args.cluster).await?;
         let failed = |error| cluster::failed(&args.cluster, &error);
-        let status = client.status().await.map_err(failed)?;
+        let status = client.brief_status().await.map_err(failed)?;
         let shards = Vec::from_iter(status.slots.iter().map(|it| it.shard));
         let ahead = print_ahead(&client, &shards).await.map_err(failed)?;
         if ahead.is_empty() {

@@ -161,7 +161,7 @@ impl<'a> Surveyor<'a> {
     }
 
     async fn waiting_at(&self, address: &str) -> Option<Silence> {
-        let error = self.brief.only(address).ok()?.status().await.err()?;
+        let error = self.brief.only(address).ok()?.brief_status().await.err()?;
         Some(silence_of(error)).filter(|it| matches!(it, Silence::Waiting { .. }))
     }
 }
