@@ -282,6 +282,6 @@ function asSingle(request: Append["request"]): Append["request"] {
   return { streamText: stream, fields: entries[0]?.fields, lastId, producer, requestId, firstWins };
 }
 
-export function randomName(): string {
+function randomName(): string {
   return randomBytes(12).toString("hex");
 }

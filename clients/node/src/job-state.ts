@@ -11,6 +11,8 @@ const NAMES = ["scheduled", "waiting", "running", "retrying", "parked", "done", 
 
 export type StateName = (typeof NAMES)[number];
 
+const NAMES_BY_STATE = new Map(NAMES.map((name) => [`JOB_STATE_${name.toUpperCase()}`, name]));
+
 /** The state of one entry in one group. What doesn't apply to the state is empty, 0 or undefined. */
 export class JobState {
   /** Empty while the job is scheduled, and for a request id that is unknown. */
@@ -38,7 +40,7 @@ export class JobState {
 
   constructor(job: Job__Output) {
     this.id = job.id ? idOf(job.id) : "";
-    this.name = NAMES.find((name) => job.state === `JOB_STATE_${name.toUpperCase()}`) ?? "unknown";
+    this.name = NAMES_BY_STATE.get(job.state) ?? "unknown";
     this.waitsFor = job.waitsFor;
     this.blockingId = job.blockingId ? idOf(job.blockingId) : undefined;
     this.consumer = job.consumer;

@@ -76,7 +76,8 @@ def entry_of(message: types_pb2.Entry) -> Entry:
 
 
 def fields_of(message: types_pb2.Entry) -> tuple[tuple[bytes, bytes], ...]:
-    return tuple([(field.name, field.value) for field in message.fields])
+    # Protobuf ends a loop over its own list with an exception, which costs more than this copy.
+    return tuple([(field.name, field.value) for field in message.fields[:]])
 
 
 def id_of(message: types_pb2.EntryId) -> str:

@@ -5,6 +5,7 @@ import inspect
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import partial
+from itertools import chain
 from typing import Generic
 
 from ._cursor import Callback, Cursor, EntryType, Page
@@ -47,8 +48,7 @@ class BaseEntries(ABC, Generic[EntryType]):
 
     def _items_of(self, page: Page) -> Iterator[EntryType | Callback]:
         """The entries for the loop, and the callbacks that are due between them."""
-        yield from map(self._item_of, page.entries)
-        yield from page.callbacks
+        return chain(map(self._item_of, page.entries), page.callbacks)
 
 
 class AsyncLoop(AsyncIterator[EntryType]):
