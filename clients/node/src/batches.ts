@@ -53,10 +53,10 @@ async function callForAll<J extends Job>(handler: BatchHandler<J>, jobs: J[]): P
   const returned = await callHandler((it) => allOf(handler(it)), given);
   if (returned === undefined) return [];
   const dropAll = (cause: string) => jobs.map(() => new Unfit(cause));
-  if (!Array.isArray(returned) || returned.length !== given.length) return dropAll("the handler of a batch must return an array with one result for each job");
-  const byJob = new Map(given.map((job, at) => [job, returned[at]]));
-  const hasEachOnce = given.length === jobs.length && jobs.every((job) => byJob.has(job));
-  return hasEachOnce ? jobs.map((job) => byJob.get(job)) : dropAll("the handler has changed its array, which no longer has each job once");
+  const places = new Map(given.map((job, at) => [job, at]));
+  if (given.length !== jobs.length || !jobs.every((job) => places.has(job))) return dropAll("the handler has changed its array, which no longer has each job once");
+  if (!Array.isArray(returned) || returned.length !== jobs.length) return dropAll("the handler of a batch must return an array with one result for each job");
+  return jobs.map((job) => returned[places.get(job) as number]);
 }
 
 /** `jobs.map(async ...)` returns before its work is done. */

@@ -48,6 +48,14 @@ fn streams_are_listed_limited_and_trimmed() {
 }
 
 #[test]
+fn giving_up_protection_makes_no_group_deliver_again() {
+    let cluster = one_node();
+    cluster.client(0).ask("XGROUP CREATE plain g 0 MKSTREAM");
+    let policy = json_of(&cluster, "group policy -s plain -g g --protect false");
+    assert_eq!(json!([policy["no_protect"], policy["ack_wait_ms"]]), json!([true, null]));
+}
+
+#[test]
 fn entries_of_a_group_are_inspected_requeued_and_redriven() {
     let cluster = one_node();
     let run = |line: &str| json_of(&cluster, &format!("group {line} -s chores -g g"));

@@ -87,11 +87,11 @@ class WorkerPlan:
         if returned is None or not (rules and rules.result_bytes_max):
             return
         jobs, values = (work, returned) if isinstance(work, list) else ([work], [returned])
+        if sorted(map(id, jobs)) != sorted(id(run.job) for run in runs):
+            return _drop_results(runs, "the handler has changed its list, which no longer has each job once")
         if not (isinstance(values, list | tuple) and len(values) == len(jobs)):
             return _drop_results(runs, "the handler of a batch must return a list with one result for each job")
         by_job = dict(zip(map(id, jobs), values, strict=True))
-        if len(jobs) != len(runs) or any(id(run.job) not in by_job for run in runs):
-            return _drop_results(runs, "the handler has changed its list, which no longer has each job once")
         for run in runs:
             value = by_job[id(run.job)]
             run.result = None if value is None else result_of(run.job.id, value, rules.result_bytes_max)

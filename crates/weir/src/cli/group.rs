@@ -112,7 +112,7 @@ fn seek_target(text: &str) -> Result<SeekTarget, ValueError> {
 
 /// Show or change in which order a group delivers entries, when again, and when it gives them up.
 ///
-/// Settings that are not named stay as they are. A new policy begins with --ack-wait 30s.
+/// Settings that are not named stay as they are. A new policy begins with --ack-wait 30s, but --protect false alone adds no timeout.
 #[derive(Args, Debug)]
 pub(crate) struct Policy {
     #[command(flatten)]

@@ -126,10 +126,21 @@ async fn policy(group: ConsumerGroup, args: &cli::Policy) -> Result<(), Error> {
         Ok(_) if args.remove => group.set_policy(None).await?,
         Ok(_) if args.changes == cli::PolicyChanges::default() => {}
         Ok(status) => {
-            group.set_policy(Some(with_changes(status.policy.unwrap_or_default()))).await?
+            let before = status.policy.unwrap_or_else(|| first_policy(&args.changes));
+            group.set_policy(Some(with_changes(before))).await?
         }
     }
     print_policy(&group, args.common.json).await
+}
+
+/// The policy to which `changes` apply in a group that has none. A group that only gives up the protection of its jobs
+/// must not begin to deliver them again.
+fn first_policy(changes: &cli::PolicyChanges) -> Policy {
+    let mut policy = Policy::default();
+    if *changes == (cli::PolicyChanges { protect: Some(false), ..Default::default() }) {
+        policy.ack_wait = None;
+    }
+    policy
 }
 
 async fn print_policy(group: &ConsumerGroup, is_json: bool) -> Result<(), Error> {
