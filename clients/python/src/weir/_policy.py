@@ -47,6 +47,8 @@ def policy_of(options: Options) -> groups_pb2.Policy:
         raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
     if options.get("keep_outcomes") is True:
         raise TypeError("`keep_outcomes` is the time for which they are kept, such as 3600 seconds")
+    if isinstance(options.get("rate"), int | float):
+        raise TypeError("`rate` is a pair of jobs and seconds, such as (2, 1)")
     controls = groups_pb2.Controls(
         order_by=options.get("order_by"), pending_max=options.get("max_pending"), jitter_percent=options.get("jitter_percent")
     )
