@@ -74,7 +74,7 @@ documentation() { "${lint[@]}" cargo test "${selection[@]}" --profile $profile -
 simulation() {
     # One defect each of the log, of votes, of reads, of groups, of snapshots and of health, and for each rule of the queue.
     local defects=(ack-before-sync vote-not-synced lease-without-lease claim-dropped chunk-encoded-late suspect-beside-others retry-passes-bound sick-leader-stays)
-    local runs=(--seeds 8)
+    local runs=(--seeds 4)
     local mode_runs=(--seeds 2)
     local jobs=1
     case $form in

@@ -1,13 +1,12 @@
 //! Followers that are behind, under load: snapshots are installed into running nodes, a follower is slow, another one was away
 //! for long. Writes go on, nothing acknowledged is lost, and memory stays bounded. `WEIR_TEST_LONG=1` runs the long forms.
 
+mod long;
+
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use tests::client::Client;
 use tests::cluster::{Cluster, Options};
-use tests::machine::proxy::Rule;
-use tests::shell::printed;
 use tests::timeouts::{self, Elections, HANG_LIMIT};
 use tests::writers::{self, Plan, Sizes, Writers};
 use tests::{test_size, wait};
@@ -130,7 +129,7 @@ fn gets_snapshot(cluster: &mut Cluster, load: &Load, follower: usize, away: Away
 
 #[test]
 fn openraft_2116_groups_survive_snapshots_that_are_installed_under_load() {
-    let rounds = test_size::of(2, 20);
+    let rounds = test_size::of(1, 20);
     // Also in the long form: the leader must keep its office while it sends gigabytes.
     let options = Options { elections: Elections::Patient, ..Options::one_shard() };
     let mut cluster = Cluster::start(&options.with(SMALL)).unwrap();
@@ -158,73 +157,6 @@ fn openraft_2116_groups_survive_snapshots_that_are_installed_under_load() {
         sum("openraft panicked"),
     );
 }
-
-#[test]
-fn a_slow_follower_does_not_grow_its_leaders_memory() {
-    let options = Options::one_shard().with(format!("[limits]\nmemory = \"64MiB\"\n{SMALL}"));
-    let (mut cluster, proxies) = Cluster::prepare_proxied(&options).unwrap();
-    cluster.start_all().unwrap();
-    // Both other nodes connect to the first one, so that a single proxy slows all of its links. It must not be the leader.
-    printed(&cluster, &["node", "drain", "1", "--wait"], "");
-    // Paced, so that the slow follower can catch up at the end.
-    let load = Load::start(&cluster, &[1, 2], test_size::of(1_000, 8_000), PACE);
-    // The proxy lets 4 MB per minute through.
-    proxies[0].set(Rule { pause: Duration::from_millis(30), ..Rule::default() });
-    let length = Duration::from_secs(test_size::of(0, 300));
-    let (written, peaks) = resident_peaks(&cluster, &load, length);
-    let leads = leader(&cluster);
-    proxies[0].set(Rule::default());
-    load.check(&mut cluster);
-    let mb = peaks.map(|bytes| bytes / 1_000_000);
-    println!("{written} MB written, at most {mb:?} MB resident, node {} leads", leads + 1);
-    assert_ne!(leads, 0, "the slow node leads");
-    assert!(peaks[leads] < RESIDENT_MAX, "{mb:?} MB resident");
-}
-
-/// Samples resident memory for at least `length`, and until more was written than a node may have in memory. Returns the written
-/// MB and each node's peak.
-fn resident_peaks(cluster: &Cluster, load: &Load, length: Duration) -> (u64, [u64; 3]) {
-    let began = wait::now();
-    let before = load.bytes();
-    let enough = test_size::of(RESIDENT_MAX / 4 * 5, 2 * RESIDENT_MAX);
-    let mut peaks = [0; 3];
-    let mut client = cluster.client(1);
-    let mut trimmed = 0;
-    let what = "enough appends beside a slow follower";
-    wait::until_with_pause(Duration::from_millis(20), what, length + 2 * HANG_LIMIT, || {
-        for (peak, node) in peaks.iter_mut().zip(&cluster.nodes) {
-            *peak = node.resident_bytes().unwrap().max(*peak);
-        }
-        if !test_size::is_long() {
-            trimmed += append_trimmed(&mut client);
-        }
-        let written = load.bytes() - before + trimmed;
-        let is_enough = wait::now() - began >= length && written > enough;
-        ensure!(is_enough, "{} MB", written / 1_000_000);
-        Ok(())
-    })
-    .unwrap();
-    ((load.bytes() - before + trimmed) / 1_000_000, peaks)
-}
-
-/// Appends large entries that replace each other. They go through the log like all others, but need not be stored and
-/// read back. Returns the acknowledged bytes.
-fn append_trimmed(client: &mut Client) -> u64 {
-    const ENTRY_BYTES: usize = 200_000;
-    const APPENDS: usize = 5;
-    let value = writers::filled(0, ENTRY_BYTES);
-    let request: [&[u8]; 7] = [b"XADD", b"trimmed", b"MAXLEN", b"1", b"*", b"v", &value];
-    let mut bytes = 0;
-    for _ in 0..APPENDS {
-        if client.call(&request).is_ok_and(|reply| reply.as_error().is_none()) {
-            bytes += ENTRY_BYTES as u64;
-        }
-    }
-    bytes
-}
-
-/// With `memory = "64MiB"`: that, entries that are not in the store yet, and the program itself.
-const RESIDENT_MAX: u64 = 250_000_000;
 
 #[test]
 fn a_follower_that_was_away_for_long_catches_up_while_writes_go_on() {

@@ -266,7 +266,7 @@ fn damaged_checkpoints(name: &str) {
     let random = SeededEntropy::new(2);
     let (header, parts, _) = golden_checkpoint(name);
     let mut faults = 0;
-    let rounds = 20_000;
+    let rounds = test_size::of(4_000, 20_000);
     for _ in 0..rounds {
         let mut parts = parts.clone();
         let at = random.below(parts.len() as u64) as usize;

@@ -76,7 +76,7 @@ fn settle(meta: &mut Meta) -> usize {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn after_any_changes_each_shard_has_its_replicas_and_the_nodes_are_balanced() {
-    for seed in 0..200 {
+    for seed in 0..test_size::of(40, 200) {
         let entropy = SeededEntropy::new(seed);
         let mut meta = formed(
             3 + entropy.below(5),

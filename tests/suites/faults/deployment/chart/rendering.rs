@@ -105,12 +105,16 @@ fn monitoring_file(name: &str) -> String {
     std::fs::read_to_string(format!("{}/monitoring/{name}", chart())).unwrap()
 }
 
-/// Runs the rules' own tests on the rendered rules, with the metrics of the release's job.
+/// Each rule must name the release's job. The long form also runs the rules' own tests, with the metrics of that job.
 fn assert_alerts_fire_for_this_release_alone(rules: &Value) {
     for rule in rules["groups"][0]["rules"].as_array().unwrap() {
         let expr = rule["expr"].as_str().unwrap();
         let metrics = expr.matches("weir_").count() + expr.matches("up{").count();
         assert_eq!(expr.matches(&format!("{{job=\"{JOB}\"")).count(), metrics, "{expr}");
+    }
+    // `every_alert_has_a_passing_test` runs the same cases on the rules before they are rendered.
+    if !test_size::is_long() {
+        return;
     }
     if Command::new("promtool").arg("--version").output().is_err() {
         return skip("the Helm chart's alert rules: promtool is missing");

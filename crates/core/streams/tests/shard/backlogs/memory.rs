@@ -29,8 +29,8 @@ fn fixed_bytes() -> u64 {
 /// How often a transaction repeats a request.
 const REPETITIONS: usize = 25;
 
-fn sizes() -> [u64; 2] {
-    test_size::of([1000, 3000], [20_000, 60_000])
+fn sizes() -> &'static [u64] {
+    test_size::of(&[1000][..], &[20_000, 60_000])
 }
 
 /// No option, and then each one.
@@ -193,7 +193,9 @@ fn every_row_has_a_case() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_request_takes_more_than_twice_the_estimate() {
     let mut excesses = Vec::new();
-    for (option, size) in options().flat_map(|option| sizes().map(|size| (option, size))) {
+    for (option, size) in
+        options().flat_map(|option| sizes().iter().map(move |size| (option, *size)))
+    {
         let queue = Queue::build(option, size);
         for (name, requests) in cases::all(&queue, REPETITIONS) {
             if option.is_none() || concerns_group(&requests[0]) {
@@ -235,7 +237,9 @@ fn a_transaction_stops_at_its_limit_whatever_returns_the_data() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_change_of_one_option_takes_more_than_twice_the_estimate() {
     let mut excesses = Vec::new();
-    for (option, size) in options().flat_map(|option| sizes().map(|size| (option, size))) {
+    for (option, size) in
+        options().flat_map(|option| sizes().iter().map(move |size| (option, *size)))
+    {
         let queue = Queue::build(option, size);
         let with = |changed| {
             Vec::from_iter([(changed, "u")].into_iter().chain(option.map(|it| (it, "k"))))

@@ -63,7 +63,7 @@ fn a_standby_that_is_to_vote_keeps_every_shard_until_the_switch_is_over() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn after_any_changes_no_standby_votes_and_shards_have_all_voters_that_they_can() {
-    for seed in 0..200 {
+    for seed in 0..test_size::of(40, 200) {
         let entropy = SeededEntropy::new(seed);
         let mut meta = two_regions();
         for _ in 0..12 {

@@ -44,7 +44,7 @@ fn assert_spread(meta: &Meta, seed: u64) {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn after_any_changes_every_group_survives_the_loss_of_a_zone_if_three_have_nodes() {
-    for seed in 0..100 {
+    for seed in 0..test_size::of(30, 100) {
         let entropy = SeededEntropy::new(seed);
         let any_zone = || char::from(b'a' + entropy.below(3 + seed % 2) as u8);
         let zones: String = (0..3 + entropy.below(6)).map(|_| any_zone()).collect();

@@ -5,6 +5,7 @@ use tests::cluster::{Deployment, Login};
 use tests::traffic::Traffic;
 
 #[test]
+#[ignore = "repeats the steps of other tests, under load"]
 fn a_cluster_is_secured_grown_backed_up_restarted_and_restored_without_a_loss() {
     let mut deployment = Deployment::start(3, "--tls --shards 5").unwrap();
     let users = ["orders", "billing"].map(|name| {
