@@ -244,7 +244,7 @@ async fn replace_lost(client: &Client, replacement: Replacement) -> Result<Strin
         show(&bar, &step);
     }
     bar.finish_and_clear();
-    if catching_up(&client.status().await?, new).is_some() {
+    if catching_up(&client.brief_status().await?, new).is_some() {
         watch(client, |status| catching_up(status, new)).await?;
     }
     Ok(done)
@@ -263,8 +263,12 @@ async fn watch(
     let mut shown = None;
     let mut shown_at = Instant::now();
     loop {
-        let status = client.status().await?;
-        let moving = status.placements.iter().filter(|it| !it.moving_to.is_empty()).count();
+        let mut status = client.brief_status().await?;
+        if waits_for(&status).is_none() && moving_count(&status) == 0 {
+            // Only the full status has the moves that are about to begin. It makes the node hash its keys.
+            status = client.status().await?;
+        }
+        let moving = moving_count(&status);
         let mut message = match waits_for(&status) {
             Some(message) => message,
             None if moving > 0 => "replicas are moving".to_owned(),
@@ -297,6 +301,10 @@ async fn watch(
         }
         tokio::time::sleep(WATCH_EVERY).await;
     }
+}
+
+fn moving_count(status: &NodeStatus) -> usize {
+    status.placements.iter().filter(|it| !it.moving_to.is_empty()).count()
 }
 
 fn joining(status: &NodeStatus, id: u64) -> Option<String> {

@@ -18,7 +18,7 @@ pub(super) fn run(args: &Switch) -> Result<(), CommandError> {
         for node in &args.to {
             voters.insert(id_of(client, node).await?);
         }
-        Ok((voters, client.status().await?))
+        Ok((voters, client.brief_status().await?))
     })?;
     if let Some(missing) = &before.waits_for {
         return Err(CommandError::machine(format!(
