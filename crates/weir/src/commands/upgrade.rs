@@ -9,16 +9,23 @@ use crate::out;
 use crate::runtime::block_on;
 
 pub(crate) fn finish(args: &Finish) -> Result<(), CommandError> {
-    let format = block_on(async {
+    let (before, format) = block_on(async {
         let client = cluster::connect(&args.cluster).await?;
-        client.finish_upgrade().await.map_err(|error| cluster::failed(&args.cluster, &error))
+        let failed = |error| cluster::failed(&args.cluster, &error);
+        let before = client.brief_status().await.map_err(failed)?.format;
+        Ok::<_, CommandError>((before, client.finish_upgrade().await.map_err(failed)?))
     })?;
-    out::print(if Format::of(format) < Format::NEWEST {
-        format!(
+    if Format::of(format) >= Format::NEWEST {
+        out::print(format!("the upgrade is finished: the cluster uses format {format}"));
+    } else if format > before {
+        out::print(format!(
             "the earlier upgrade is finished: the cluster uses format {format}; run this command again when all nodes run its version"
-        )
+        ));
     } else {
-        format!("the upgrade is finished: the cluster uses format {format}")
-    });
+        // A node of an earlier version knows of no newer format, and so reports success.
+        return Err(CommandError::request(format!(
+            "the cluster keeps format {format}, since the node that answered runs an earlier version: upgrade it first"
+        )));
+    }
     Ok(())
 }

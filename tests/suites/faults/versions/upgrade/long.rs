@@ -99,7 +99,7 @@ fn nodes_are_upgraded_and_downgraded_one_by_one_under_load() {
     let writers = Writers::start(&plan);
     writers.wait_more(200, HANG_LIMIT).unwrap();
     for index in 0..3 {
-        let (done, said) = if index > 0 { finish(&cluster) } else { (false, "upgrade it".into()) };
+        let (done, said) = finish(&cluster);
         assert!(!done && said.contains("upgrade it"), "{said}");
         switch(&mut cluster, index, &new, &writers);
         with_newest(&cluster, || assert_newer_requests_are_refused(&cluster, index));
