@@ -5,12 +5,12 @@
 //
 // Each batch is for one leader. A stream changes its leader only while none of its appends is unanswered.
 
-import { randomBytes } from "node:crypto";
 import { Failure, type WeirError } from "./errors";
 import { Fifo } from "./fifo";
 import type { AppendAllRequest } from "./generated/weir/v1/AppendAllRequest";
 import type { AppendRequest } from "./generated/weir/v1/AppendRequest";
 import type { Leader } from "./leaders";
+import { randomName } from "./random-name";
 
 /** A tenth of the ids that any server remembers of a producer. */
 const BATCH_APPENDS = 1000;
@@ -280,8 +280,4 @@ function asSingle(request: Append["request"]): Append["request"] {
   if (!isAll(request) || request.entries?.length !== 1) return request;
   const { stream, entries, lastId, producer, requestId, firstWins } = request;
   return { streamText: stream, fields: entries[0]?.fields, lastId, producer, requestId, firstWins };
-}
-
-function randomName(): string {
-  return randomBytes(12).toString("hex");
 }

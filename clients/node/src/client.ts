@@ -1,6 +1,5 @@
 // `Client`: appending, scheduling and reading.
 
-import { randomUUID } from "node:crypto";
 import { Appender } from "./appender";
 import { CallMany } from "./call-many";
 import { bytesOf, Entry, type Fields, fieldMessages, idBefore, idMessage, idOf, jobIdMessage, refuseUnknown, whole } from "./entry";
@@ -16,6 +15,7 @@ import { Group } from "./group";
 import { requestFields } from "./job-name";
 import { JobWatches } from "./job-watches";
 import { type Attempt, Nodes, type Settings } from "./nodes";
+import { randomName } from "./random-name";
 import type { Schema } from "./schema";
 import { type FollowOptions, follow, type RangeOptions, read } from "./reading";
 import { SharedReads } from "./shared-reads";
@@ -139,7 +139,7 @@ export class Client {
    * slot, as `{bank}:ada` and `{bank}:feed` do. A `Conflict` names its `stream`.
    */
   async appendMulti(appends: readonly StreamAppend[], options: Omit<AppendOptions, "lastId"> = {}): Promise<string[][]> {
-    const { firstWins = true, ...names } = { producer: SHARED_PRODUCER, requestId: randomUUID(), ...ownId(options) };
+    const { firstWins = true, ...names } = { producer: SHARED_PRODUCER, requestId: randomName(), ...ownId(options) };
     const request = { appends: appends.map(streamAppendMessage), firstWins, ...names };
     const attempt: Attempt<AppendMultiResponse__Output> = (node, ...rest) => node.streams.appendMulti(request, ...rest);
     const streams = appends.map((it) => it.stream).join(",");
@@ -153,7 +153,7 @@ export class Client {
     const due = dueOf(time);
     const own = requestId === undefined ? undefined : requestFields({ requestId, producer });
     // The others need the caller's name, and the node says so.
-    const named = { name: name || own || replace || due.repeat ? name : randomUUID() };
+    const named = { name: name || own || replace || due.repeat ? name : randomName() };
     // 0 would be no limit.
     const waitMsMax = maxWaitMs === undefined ? 0 : Math.max(whole("maxWaitMs", maxWaitMs), 1);
     const request = { ...due, stream, fields: fieldMessages(fields), replace, waitMsMax, ...named, ...own };
