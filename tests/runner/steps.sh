@@ -56,6 +56,8 @@ build_release() {
 }
 # Only the tests of the long form that run the program of the previous release.
 mixed_clusters() { build_release && run_tests --ignored upgrade::long:: crashed::long::; }
+# Only the tests that upgrade, promote and restore what releases have stored, with every release.
+stored_releases() { WEIR_TEST_LONG=1 run_tests --ignored versions::upgrade:: --skip long::; }
 # Only the tests of the long form that fill the memory of real nodes.
 full_memory() { run_tests --ignored memory::long::; }
 # The other forms run the same tests, but only this one shows that they pass without optimisation.

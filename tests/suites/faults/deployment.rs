@@ -4,5 +4,7 @@ mod bad_config;
 mod chart;
 mod demo;
 pub(crate) mod dev;
-mod long;
 mod probes;
+mod production {
+    mod long;
+}

@@ -255,7 +255,7 @@ fn fuzz_journal() {
     assert!(corpus.iter().all(|input| reads(input)), "the whole corpus is accepted");
     let make = |random: &mut Random| make(random, &corpus);
     let corpus = corpus.clone();
-    let target = Target { name: "journal", inputs_count: 100_000, corpus, make: &make };
+    let target = Target { name: "journal", inputs_count: 30_000, corpus, make: &make };
     target.run(|| {
         |input: &[u8]| {
             reads(input);

@@ -5,7 +5,8 @@ use std::process::Command;
 /// The whole trace of a short simulation.
 fn trace(seed: u64) -> String {
     let program = env!("CARGO_BIN_EXE_sim");
-    let ended = Command::new(program).args([&seed.to_string(), "--seconds", "10"]).output();
+    let seconds = test_size::of("4", "10");
+    let ended = Command::new(program).args([&seed.to_string(), "--seconds", seconds]).output();
     let ended = ended.expect("the program runs");
     assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
     String::from_utf8(ended.stdout).expect("a trace is text")

@@ -1,5 +1,5 @@
-//! Followers that are behind, under load: snapshots are installed into running nodes, a follower is slow, another one was away
-//! for long. Writes go on, nothing acknowledged is lost, and memory stays bounded. `WEIR_TEST_LONG=1` runs the long forms.
+//! Followers that are behind, under load: snapshots are installed into running nodes, and a follower returns after a long
+//! absence. Writes go on, and nothing acknowledged is lost.
 
 mod long;
 

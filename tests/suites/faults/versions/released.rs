@@ -40,8 +40,8 @@ pub(crate) const RELEASES: [Release; 9] = [
 /// The only release whose program forms a cluster with this one.
 pub(crate) const PREVIOUS: Release = RELEASES[RELEASES.len() - 1];
 
-/// The releases for a slow test: all in the long form, and otherwise the oldest and the previous one. Other tests open the
-/// crashed cluster and restore the backups of every release in both forms.
+/// The releases for a slow test: all in the long form, and otherwise the oldest and the previous one. The crashed cluster of
+/// every release is opened in both forms.
 pub(crate) fn sampled_releases() -> &'static [Release] {
     test_size::of(const { &[RELEASES[0], PREVIOUS] as &[Release] }, &RELEASES)
 }

@@ -22,8 +22,8 @@ const NEWER: [&str; 1] = ["XGROUP SETPOLICY newest g NOPROTECT"];
 
 #[test]
 #[ignore = "needs Python and libfaketime"]
-fn backups_of_each_release_are_restored_whole() {
-    RELEASES.into_iter().for_each(|release| Stored::unpack(release).check_backups());
+fn backups_of_a_release_are_restored_whole() {
+    sampled_releases().iter().for_each(|release| Stored::unpack(*release).check_backups());
 }
 
 #[test]

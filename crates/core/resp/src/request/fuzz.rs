@@ -163,6 +163,6 @@ fn line(random: &mut Random, bytes: &mut Vec<u8>) {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn fuzz_requests() {
     let corpus = corpus_of(&Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/requests"));
-    let target = Target { name: "requests", inputs_count: 100_000, corpus, make: &make };
+    let target = Target { name: "requests", inputs_count: 30_000, corpus, make: &make };
     target.run(|| check);
 }

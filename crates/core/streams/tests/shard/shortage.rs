@@ -61,8 +61,9 @@ fn a_change_of_policy_is_refused_if_each_job_with_a_key_of_its_own_would_not_fit
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_group_that_may_not_read_all_keys_does_not_grow_is_named_and_is_drained() {
+    let states = [(1, Short), (300, Full), (1, Full), (1500, Short)];
     for policy in ["orderby k", "fairby k", "fairby k perkey 1", "fairby k priorityby p"] {
-        for (pending_count, level) in [(1, Short), (1, Full), (300, Full), (1500, Short)] {
+        for &(pending_count, level) in test_size::of(&states[..2], &states) {
             let case = format!("{policy}, {pending_count} pending, {level:?}");
             let mut shard = queue(pending_count);
             shard.apply(NOW, &command(&format!("xgroup setpolicy s g ackwait 500 {policy}")));

@@ -1,5 +1,6 @@
 //! What the chart renders without a cluster, and the values that it refuses.
 
+mod long;
 use std::process::Command;
 
 use serde_json::Value;
@@ -79,53 +80,22 @@ fn with_every_option_the_objects_are_valid_and_fit_together() {
     assert_eq!(dashboard, monitoring_file("dashboard.json"));
     let scrape = &of_kind(&objects, "PodMonitor")[0]["spec"]["podMetricsEndpoints"][0];
     assert_eq!(scrape["relabelings"][0]["replacement"], JOB);
-    assert_alerts_fire_for_this_release_alone(&of_kind(&objects, "PrometheusRule")[0]["spec"]);
+    assert_each_metric_names_the_job(&of_kind(&objects, "PrometheusRule")[0]["spec"]);
 }
 
 const JOB: &str = "shop/orders-weir";
-
-/// One more case for the rules' tests, about the alert that only the chart has.
-const NO_BACKUP: &str = r#"
-  - interval: 1m
-    input_series:
-      - {series: 'weir_backup_success_timestamp_seconds{job="weir",instance="a"}', values: '0x1620 60x10'}
-    alert_rule_test:
-      - {alertname: WeirBackupMissing, eval_time: 25h}
-      - alertname: WeirBackupMissing
-        eval_time: 27h
-        exp_alerts:
-          - exp_labels: {job: "weir", severity: warning}
-            exp_annotations:
-              summary: No backup has succeeded.
-              runbook: docs/operations/recovery.md#the-last-backup-is-old
-      - {alertname: WeirBackupMissing, eval_time: 27h5m}
-"#;
 
 fn monitoring_file(name: &str) -> String {
     std::fs::read_to_string(format!("{}/monitoring/{name}", chart())).unwrap()
 }
 
-/// Each rule must name the release's job. The long form also runs the rules' own tests, with the metrics of that job.
-fn assert_alerts_fire_for_this_release_alone(rules: &Value) {
+/// Otherwise an alert would also fire for other releases.
+fn assert_each_metric_names_the_job(rules: &Value) {
     for rule in rules["groups"][0]["rules"].as_array().unwrap() {
         let expr = rule["expr"].as_str().unwrap();
         let metrics = expr.matches("weir_").count() + expr.matches("up{").count();
         assert_eq!(expr.matches(&format!("{{job=\"{JOB}\"")).count(), metrics, "{expr}");
     }
-    // `every_alert_has_a_passing_test` runs the same cases on the rules before they are rendered.
-    if !test_size::is_long() {
-        return;
-    }
-    if Command::new("promtool").arg("--version").output().is_err() {
-        return skip("the Helm chart's alert rules: promtool is missing");
-    }
-    let dir = tempfile::tempdir().unwrap();
-    let cases = monitoring_file("alerts.test.yml") + NO_BACKUP;
-    let cases = cases.replace("\"weir\"", &format!("\"{JOB}\""));
-    std::fs::write(dir.path().join("alerts.test.yml"), cases).unwrap();
-    std::fs::write(dir.path().join("alerts.yml"), rules.to_string()).unwrap();
-    let mut promtool = Command::new("promtool");
-    output(promtool.args(["test", "rules", "alerts.test.yml"]).current_dir(&dir)).unwrap();
 }
 
 #[test]

@@ -11,6 +11,11 @@ use tests::wait;
 
 use super::{Load, PACE, SMALL, leader};
 
+/// How long the follower stays slow.
+const LENGTH: Duration = Duration::from_secs(300);
+/// With `memory = "64MiB"`: that, entries that are not in the store yet, and the program itself.
+const RESIDENT_MAX: u64 = 250_000_000;
+
 #[test]
 #[ignore = "takes minutes"]
 fn a_slow_follower_does_not_grow_its_leaders_memory() {
@@ -23,8 +28,7 @@ fn a_slow_follower_does_not_grow_its_leaders_memory() {
     let load = Load::start(&cluster, &[1, 2], 8_000, PACE);
     // The proxy lets 4 MB per minute through.
     proxies[0].set(Rule { pause: Duration::from_millis(30), ..Rule::default() });
-    let length = Duration::from_secs(300);
-    let (written, peaks) = resident_peaks(&cluster, &load, length);
+    let (written, peaks) = resident_peaks(&cluster, &load);
     let leads = leader(&cluster);
     proxies[0].set(Rule::default());
     load.check(&mut cluster);
@@ -34,25 +38,22 @@ fn a_slow_follower_does_not_grow_its_leaders_memory() {
     assert!(peaks[leads] < RESIDENT_MAX, "{mb:?} MB resident");
 }
 
-/// Samples resident memory for at least `length`, and until more was written than a node may have in memory. Returns the written
+/// Samples resident memory for at least [`LENGTH`], and until more was written than a node may have in memory. Returns the written
 /// MB and each node's peak.
-fn resident_peaks(cluster: &Cluster, load: &Load, length: Duration) -> (u64, [u64; 3]) {
+fn resident_peaks(cluster: &Cluster, load: &Load) -> (u64, [u64; 3]) {
     let began = wait::now();
     let before = load.bytes();
     let mut peaks = [0; 3];
     let what = "enough appends beside a slow follower";
-    wait::until_with_pause(Duration::from_millis(20), what, length + 2 * HANG_LIMIT, || {
+    wait::until_with_pause(Duration::from_millis(20), what, LENGTH + 2 * HANG_LIMIT, || {
         for (peak, node) in peaks.iter_mut().zip(&cluster.nodes) {
             *peak = node.resident_bytes().unwrap().max(*peak);
         }
         let written = load.bytes() - before;
-        let is_enough = wait::now() - began >= length && written > 2 * RESIDENT_MAX;
+        let is_enough = wait::now() - began >= LENGTH && written > 2 * RESIDENT_MAX;
         ensure!(is_enough, "{} MB", written / 1_000_000);
         Ok(())
     })
     .unwrap();
     ((load.bytes() - before) / 1_000_000, peaks)
 }
-
-/// With `memory = "64MiB"`: that, entries that are not in the store yet, and the program itself.
-const RESIDENT_MAX: u64 = 250_000_000;

@@ -33,9 +33,10 @@ fn sizes() -> &'static [u64] {
     test_size::of(&[1000][..], &[20_000, 60_000])
 }
 
-/// No option, and then each one.
-fn options() -> impl Iterator<Item = Option<PolicyOption>> {
-    std::iter::once(None).chain(PolicyOption::ALL.iter().copied().map(Some))
+/// A queue of each size: without an option, and with each one.
+fn queues() -> impl Iterator<Item = (Option<PolicyOption>, Queue)> {
+    let options = std::iter::once(None).chain(PolicyOption::ALL.iter().copied().map(Some));
+    options.flat_map(|option| sizes().iter().map(move |size| (option, Queue::build(option, *size))))
 }
 
 /// The memory of one request, in bytes.
@@ -193,10 +194,7 @@ fn every_row_has_a_case() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_request_takes_more_than_twice_the_estimate() {
     let mut excesses = Vec::new();
-    for (option, size) in
-        options().flat_map(|option| sizes().iter().map(move |size| (option, *size)))
-    {
-        let queue = Queue::build(option, size);
+    for (option, queue) in queues() {
         for (name, requests) in cases::all(&queue, REPETITIONS) {
             if option.is_none() || concerns_group(&requests[0]) {
                 Trial::new(&queue, format!("{name}, {option:?}"), &mut excesses).run(&requests[0]);
@@ -237,10 +235,7 @@ fn a_transaction_stops_at_its_limit_whatever_returns_the_data() {
 #[cfg_attr(debug_assertions, ignore = "slow")]
 fn no_change_of_one_option_takes_more_than_twice_the_estimate() {
     let mut excesses = Vec::new();
-    for (option, size) in
-        options().flat_map(|option| sizes().iter().map(move |size| (option, *size)))
-    {
-        let queue = Queue::build(option, size);
+    for (option, queue) in queues() {
         let with = |changed| {
             Vec::from_iter([(changed, "u")].into_iter().chain(option.map(|it| (it, "k"))))
         };
