@@ -1,4 +1,4 @@
-//! Handles the console's forms that change something. Each action is a [`Change`](change::Change), which has a preview.
+//! Handles the console's forms that change something. Each action is a [`Change`], which has a preview.
 
 mod bulk;
 mod change;
