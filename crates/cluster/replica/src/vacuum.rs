@@ -47,10 +47,22 @@ fn switch_to(replica: &Replica, blocks: &[Part]) -> Result<bool, Broken> {
     Ok(true)
 }
 
+/// How far [`purge_up_to`] has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purge {
+    AsFarAsSaved,
+    /// A follower that receives a snapshot, or catches up after one, needs earlier entries.
+    HeldForFollower,
+}
+
 /// Purges the log up to `index`, even if the journal would keep more for followers that were away. What the checkpoint lacks,
 /// or a follower that is receiving a snapshot needs, stays.
-pub fn purge_up_to(replica: &Replica, index: u64) {
-    if let Some(saved) = replica.checkpoint().and_then(|it| it.meta.last_log_id) {
-        replica.set_purge(Some(replica.holds.purge_upto(saved.index.min(index), u64::MAX)));
-    }
+pub fn purge_up_to(replica: &Replica, index: u64) -> Purge {
+    let Some(saved) = replica.checkpoint().and_then(|it| it.meta.last_log_id) else {
+        return Purge::AsFarAsSaved;
+    };
+    let free = saved.index.min(index);
+    let allowed = replica.holds.purge_upto(free, u64::MAX);
+    replica.set_purge(Some(allowed));
+    if allowed < free { Purge::HeldForFollower } else { Purge::AsFarAsSaved }
 }

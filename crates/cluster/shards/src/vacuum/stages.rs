@@ -12,6 +12,7 @@ use bytes::Bytes;
 use replica::machine::Broken;
 use replica::parts::Pinned;
 use replica::state::Replica;
+use replica::vacuum::Purge;
 use replica::{checkpoint, log, vacuum};
 use replication::group::shard::RaftGroup;
 use replication::group::snapshot_receive::IncomingSnapshots;
@@ -352,16 +353,19 @@ async fn purge_journal(
 ) -> Result<(), Failure> {
     let journal = shards.storage().journal();
     while journal.has_retired_segments() {
+        let mut cause = None;
         for RaftGroup { shard, replica, .. } in shards.groups() {
             let index = retired_logs.get(&shard).copied().unwrap_or(u64::MAX);
             if replica.purge_wanted() < index {
                 replica.request_checkpoint();
-                vacuum::purge_up_to(&replica, index);
+                if vacuum::purge_up_to(&replica, index) == Purge::HeldForFollower {
+                    cause = Some(Wait::Follower(shard));
+                }
             }
         }
         // The journal deletes segments only between two syncs.
         log::sync(journal).await.map_err(|broken| Failure::Disk(std::io::Error::other(broken)))?;
-        progress.wait(None).await?;
+        progress.wait(cause).await?;
     }
     Ok(())
 }
