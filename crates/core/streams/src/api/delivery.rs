@@ -75,6 +75,9 @@ pub enum Action {
         delay_ms: u64,
         reason: Bytes,
     },
+    /// As [`Action::RELEASE`], by the node that has fetched the entry and sent it to nobody. STARTWITHIN applies as
+    /// if there had been no delivery.
+    Unsent,
     /// ACKWAIT starts anew. The token stays valid.
     Extend,
     /// As `Extend`, and the job gets a new saved value.
@@ -94,7 +97,7 @@ impl Action {
             Self::Retry { reason, .. }
             | Self::Release { reason, .. }
             | Self::DeadLetter { reason } => Some(reason),
-            Self::Ack | Self::Complete(_) | Self::Extend | Self::Save(_) => None,
+            Self::Ack | Self::Complete(_) | Self::Unsent | Self::Extend | Self::Save(_) => None,
         }
     }
 
@@ -105,6 +108,7 @@ impl Action {
             Self::Complete(result) => Some(result.clone()),
             Self::Retry { .. }
             | Self::Release { .. }
+            | Self::Unsent
             | Self::Extend
             | Self::Save(_)
             | Self::DeadLetter { .. } => None,
@@ -133,6 +137,7 @@ impl Action {
             Self::Release { .. } => *self != Self::RELEASE,
             Self::Ack
             | Self::Complete(_)
+            | Self::Unsent
             | Self::Extend
             | Self::Save(_)
             | Self::DeadLetter { .. } => false,

@@ -111,6 +111,7 @@ impl ApplyContext<'_> {
                 Action::Ack
                 | Action::Complete(_)
                 | Action::Release { .. }
+                | Action::Unsent
                 | Action::Extend
                 | Action::Save(_) => None,
             };
@@ -124,7 +125,8 @@ impl ApplyContext<'_> {
             results.push(result);
         }
         self.store_saves(key, name, &mut saves)?;
-        let given_back = settlements.iter().filter(|(_, action)| action.reason().is_some());
+        let given_back =
+            settlements.iter().filter(|(_, it)| it.reason().is_some() || *it == Action::Unsent);
         self.note_changed(key, name, given_back.map(|(token, _)| token.id));
         let acked = effects.ended_count;
         self.carry_out(key, name, effects)?;
@@ -195,7 +197,8 @@ impl Group {
         effects: &mut Effects,
     ) -> Settled {
         if action.result().is_none() {
-            let gives_back = matches!(action, Action::Retry { .. } | Action::Release { .. });
+            let gives_back =
+                matches!(action, Action::Retry { .. } | Action::Release { .. } | Action::Unsent);
             effects.wakes_readers |= self.note_settlement(rules, id, now_ms) | gives_back;
         }
         let (deliveries, delay_ms) = match action {
@@ -222,6 +225,7 @@ impl Group {
             Action::Release { delay_ms, .. } => {
                 (pending.deliveries().saturating_sub(1), Some(*delay_ms))
             }
+            Action::Unsent => (pending.deliveries().saturating_sub(1), Some(0)),
             Action::DeadLetter { .. } => (DELIVERIES_MAX, Some(0)),
         };
         let Some(policy) = &self.meta.policy else {
@@ -230,10 +234,13 @@ impl Group {
         };
         let delay_ms = delay_ms.unwrap_or_else(|| policy.retry_delay_ms(rules, id, deliveries));
         let due_ms = now_ms.saturating_add(delay_ms);
-        if let Action::Release { .. } = action {
+        if let Action::Release { .. } | Action::Unsent = action {
             self.release_uncounted(rules, now_ms, due_ms, id, deliveries);
         } else {
             self.release_until(due_ms, id, deliveries);
+        }
+        if *action == Action::Unsent && pending.history.may_expire {
+            self.change_pending(id, Pending::expirable);
         }
         Settled::Done
     }

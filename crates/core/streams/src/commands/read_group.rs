@@ -313,8 +313,10 @@ impl ReadingConsumer<'_> {
     /// Records the first delivery of an entry.
     fn make_pending(&mut self, id: EntryId) {
         self.intake.pending -= 1;
-        self.group
-            .set_pending(id, Pending::delivered(Ownership::new(self.consumer, self.now_ms, 1)));
+        let pending = Pending::delivered(Ownership::new(self.consumer, self.now_ms, 1));
+        let may_expire = self.group.start_within_ms().is_some() && self.group.may_expire(id);
+        let pending = if may_expire { pending.expirable() } else { pending };
+        self.group.set_pending(id, pending);
     }
 
     /// Returns how many of the `wanted` entries RATE allows. Also sets `free_places` to how many of them

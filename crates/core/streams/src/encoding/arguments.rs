@@ -390,6 +390,7 @@ impl Encoded for Action {
                 to.put_u8(9);
                 save.put(to);
             }
+            Action::Unsent => to.put_u8(10),
         }
     }
 
@@ -405,6 +406,7 @@ impl Encoded for Action {
             7 => Action::Release { reason: from.bytes()?, delay_ms: from.number()? },
             8 => Action::Complete(Encoded::read(from)?),
             9 => Action::Save(Encoded::read(from)?),
+            10 => Action::Unsent,
             _ => return Err(from.damaged("unknown settlement")),
         };
         if matches!(form, 6 | 7) && !action.is_extended() {

@@ -72,6 +72,7 @@ impl State {
                     Action::Ack
                     | Action::Complete(_)
                     | Action::Release { .. }
+                    | Action::Unsent
                     | Action::Extend
                     | Action::Save(_) => false,
                 };

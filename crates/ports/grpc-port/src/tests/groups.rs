@@ -63,7 +63,7 @@ async fn entries_fetched_for_a_cancelled_call_are_released() {
     else {
         panic!()
     };
-    assert_eq!(settlements, [(token, Action::RELEASE)]);
+    assert_eq!(settlements, [(token, Action::Unsent)]);
 }
 
 #[tokio::test]

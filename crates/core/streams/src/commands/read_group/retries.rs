@@ -22,7 +22,7 @@ use super::{Delivered, ReadingConsumer};
 /// The outcome of a read's attempt to deliver a pending entry again.
 pub(super) enum Retried {
     Delivered(Delivered),
-    /// The entry is gone, was given up, or comes again as a new one.
+    /// The entry is gone, has expired, was given up, or comes again as a new one.
     Removed,
     /// The reply or MAXPENDING has no room for the entry.
     NoRoom,
@@ -101,6 +101,9 @@ impl ReadingConsumer<'_> {
         };
         if !self.stream.still_contains(self.blocks, id)? {
             self.forget(read, id);
+            return Ok(Retried::Removed);
+        }
+        if self.expire_if_late(id) {
             return Ok(Retried::Removed);
         }
         if fate == Fate::GiveUp {

@@ -26,7 +26,7 @@ pub(crate) enum Ending {
         reason: Bytes,
         remembered: Remembered,
     },
-    /// STARTWITHIN is over for a job that is blocked, or that the group is passing.
+    /// STARTWITHIN is over for a job that is blocked or unsent, or that the group is passing.
     Expired,
     /// NEWESTWINS drops a blocked job for a later one.
     Replaced {
@@ -100,7 +100,11 @@ impl Group {
                 End::Cancelled { reason }
             }
             Ending::Expired => {
-                self.drop_blocked(id, effects);
+                if self.drop_pending(id) {
+                    effects.wakes_readers |= self.waits_for_pending();
+                } else {
+                    self.drop_blocked(id, effects);
+                }
                 effects.activity.expired += 1;
                 End::Cancelled { reason: Bytes::from_static(b"expired") }
             }

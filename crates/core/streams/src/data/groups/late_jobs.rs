@@ -10,6 +10,7 @@ use base::planted::{Bug, is_planted};
 
 use super::ending::{Effects, Ending};
 use super::group::Group;
+use super::pending::Pending;
 use crate::api::error::Fault;
 use crate::api::limits::LATE_JOBS_MAX;
 use crate::api::policy::Retention;
@@ -48,8 +49,12 @@ impl Group {
 
     /// Whether an open job expires.
     pub(crate) fn is_late(&self, late: &LateIds, id: EntryId) -> bool {
-        late.0.contains(&id)
-            && !self.has_begun(id)
+        late.0.contains(&id) && self.may_expire(id)
+    }
+
+    /// Whether an open job expires once its id is late.
+    pub(crate) fn may_expire(&self, id: EntryId) -> bool {
+        (!self.has_begun(id) || self.pending.get(&id).is_some_and(Pending::is_unsent))
             && !self.meta.reopened.as_ref().is_some_and(|it| it.covers(id))
     }
 

@@ -92,6 +92,8 @@ pub(crate) struct History {
     pub(crate) is_unclaimable: bool,
     /// How many deliveries were given back without counting.
     pub(crate) uncounted_deliveries: u8,
+    /// STARTWITHIN applied to the job when it was delivered, and that delivery is still open or was never sent.
+    pub(crate) may_expire: bool,
 }
 
 /// A delivery to a call. The deliveries of a call are sorted by their times.
@@ -120,6 +122,11 @@ impl Pending {
 
     pub(crate) fn is_owned(&self) -> bool {
         self.ownership().is_some()
+    }
+
+    /// Whether the job is subject to STARTWITHIN again, since its only deliveries have reached no worker.
+    pub(crate) fn is_unsent(&self) -> bool {
+        self.history.may_expire && !self.is_owned()
     }
 
     pub(crate) fn is_snoozed(&self) -> bool {
@@ -218,7 +225,7 @@ impl Pending {
 impl Summand<EntryId> for Pending {
     fn hash_with(&self, id: &EntryId) -> u64 {
         let Queueing { turn, has_yielded } = self.queueing;
-        let History { has_timed_out, is_removed, is_unclaimable, uncounted_deliveries } =
+        let History { has_timed_out, is_removed, is_unclaimable, uncounted_deliveries, may_expire } =
             self.history;
         let (time_ms, of_state) = match self.state {
             PendingState::Delivered(it) => (it.since_ms, [true, it.is_shared_last, it.is_excused]),
@@ -239,7 +246,7 @@ impl Summand<EntryId> for Pending {
             self.token().map_or(0, NonZeroU64::get),
             CallId::number(self.call()),
             self.promise().0.into(),
-            uncounted_deliveries.into(),
+            u64::from(may_expire) << u8::BITS | u64::from(uncounted_deliveries),
             flags.fold(turn as u64, |bits, flag| bits << 1 | u64::from(flag)),
         ])
     }

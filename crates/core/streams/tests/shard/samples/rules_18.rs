@@ -57,6 +57,7 @@ pub(super) fn commands() -> Vec<Command> {
         "xgroup setpolicy s g startwithin 5",
         "xgroup setpolicy s g orderby k newestwins",
         "xschedule s in 5 name n maxwait 9 k a",
+        "settle s g 1-2 3 unsent",
     ];
     all.extend(of_jobs.map(command));
     all

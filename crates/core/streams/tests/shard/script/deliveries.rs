@@ -58,6 +58,7 @@ impl Words {
                 delay_ms: self.after("after", Self::number).unwrap_or(0),
                 reason: self.reason(),
             },
+            "unsent" => Action::Unsent,
             "extend" => Action::Extend,
             "save" => Action::Save(Save {
                 value: self.bytes(),

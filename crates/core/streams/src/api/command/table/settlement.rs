@@ -108,8 +108,17 @@ fn cancels<'a>(key: &'a Bytes, group: &'a Bytes, job: &'a JobName) -> Properties
 }
 
 fn feature_of(settlements: &[(Token, Action)]) -> Feature {
-    let saves = settlements.iter().any(|(_, action)| matches!(action, Action::Save(_)));
-    if saves { Feature::SavedValues } else { Feature::Released }
+    let of_action = |action: &Action| match action {
+        Action::Save(_) => Feature::SavedValues,
+        Action::Unsent => Feature::SelfEndingJobs,
+        Action::Ack
+        | Action::Complete(_)
+        | Action::Retry { .. }
+        | Action::Release { .. }
+        | Action::Extend
+        | Action::DeadLetter { .. } => Feature::Released,
+    };
+    settlements.iter().map(|(_, action)| of_action(action)).fold(Feature::Released, Feature::later)
 }
 
 /// A command that redrives up to `count` dead letters of the stream `key`.

@@ -51,6 +51,7 @@ impl Pending {
         let history = History {
             has_timed_out: self.is_suspect(),
             uncounted_deliveries: self.history.uncounted_deliveries,
+            may_expire: self.is_unsent(),
             ..History::default()
         };
         Self::entering(PendingState::Delivered(ownership), history)
@@ -59,7 +60,7 @@ impl Pending {
     /// The entry is given back to a group with a policy.
     pub(crate) fn given_back(self, due_ms: u64, deliveries: u64) -> Self {
         let release = Release { due_ms, last_consumer: self.last_consumer() };
-        let history = History { is_unclaimable: false, ..self.history };
+        let history = History { is_unclaimable: false, may_expire: false, ..self.history };
         Self::entering(PendingState::after(release, deliveries), history)
     }
 
@@ -148,6 +149,12 @@ impl Pending {
     /// The entry joins the queue of its FAIRBY key, is passed over in it, or leaves it.
     pub(crate) fn with_turn(mut self, turn: RetryTurn) -> Self {
         self.queueing.turn = turn;
+        self
+    }
+
+    /// A job under STARTWITHIN is delivered for the first time, or its node gives that delivery back unsent.
+    pub(crate) fn expirable(mut self) -> Self {
+        self.history.may_expire = true;
         self
     }
 
