@@ -71,6 +71,15 @@ impl Holds {
         indices.values().copied().fold(free, u64::min)
     }
 
+    /// Releases the holds of those peers that are catching up and will get no more log entries from this node.
+    pub(crate) fn release_peers(&self, is_gone: impl Fn(NodeId) -> bool) {
+        let mut table = self.0.lock();
+        let HoldTable { indices, installed, .. } = &mut *table;
+        for (_, Installed { id, .. }) in installed.extract_if(.., |peer, _| is_gone(*peer)) {
+            indices.remove(&id);
+        }
+    }
+
     /// Releases all holds. A follower that is receiving a snapshot must start again with a later
     /// one.
     pub(crate) fn release_all(&self) {

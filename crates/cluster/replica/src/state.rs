@@ -403,8 +403,17 @@ impl Replica {
         state.apply_due_write_offs()?;
         let mut proposed = None;
         let applied = match entry.payload {
-            EntryPayload::Blank => Applied::default(),
+            EntryPayload::Blank => {
+                // This entry begins a term. Followers now catch up from the new leader's log.
+                self.holds.release_peers(|_| true);
+                Applied::default()
+            }
             EntryPayload::Membership(membership) => {
+                // A peer that copies a checkpoint to join the shard is in neither membership.
+                self.holds.release_peers(|NodeId(peer)| {
+                    state.membership.membership().get_node(&peer).is_some()
+                        && membership.get_node(&peer).is_none()
+                });
                 state.membership = StoredMembership::new(Some(entry.log_id), membership);
                 Applied::default()
             }

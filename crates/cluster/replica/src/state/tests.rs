@@ -25,7 +25,7 @@ use crate::checkpoint::{Checkpointer, Options, Step};
 use crate::log::LogStore;
 use crate::machine::cells::Cells;
 use crate::runtime::offload::Offload;
-use crate::runtime::types::{Proposal, TypeConfig, Vote};
+use crate::runtime::types::{Membership, Proposal, TypeConfig, Vote, log_id};
 use crate::snapshot::{Snapshot, SnapshotData};
 use crate::state_machine::{StateMachine, follow};
 
@@ -328,4 +328,28 @@ async fn a_fault_while_applying_calls_the_hook_once_and_answers_nobody() {
     assert_eq!(*broken.lock(), [SHARD]);
     assert_eq!(running.replica.hash(), before);
     node.kill(running).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_log_entries_are_kept_for_a_peer_that_has_left_the_shard_or_from_an_earlier_term() {
+    let running = Node::new(1, 3, &Reachable::default()).start().await;
+    let apply = |index, payload| {
+        running.replica.apply(Entry { log_id: log_id(1, index), payload }, false).unwrap();
+    };
+    let voters =
+        |ids: &[u64]| Membership::new_with_defaults(vec![ids.iter().copied().collect()], []);
+    let catching_up = |peer| {
+        let hold = running.replica.holds.hold(1);
+        hold.until_started_and_caught_up(NodeId(peer));
+        hold
+    };
+    apply(1, EntryPayload::Membership(voters(&[1, 2, 3])));
+    let [staying, leaving, joining] = [2, 3, 4].map(catching_up);
+    let transfer = running.replica.holds.hold(1);
+    let are_kept = || [&staying, &leaving, &joining, &transfer].map(|hold| hold.index().is_some());
+
+    apply(2, EntryPayload::Membership(voters(&[1, 2])));
+    assert_eq!(are_kept(), [true, false, true, true]);
+    apply(3, EntryPayload::Blank);
+    assert_eq!(are_kept(), [false, false, false, true]);
 }

@@ -23,7 +23,7 @@ pub(super) enum Wait {
     Replica(ShardId),
     #[error("the leader of shard {0}")]
     Leader(ShardId),
-    #[error("a new copy of shard {0} to catch up")]
+    #[error("a follower of shard {0} to catch up")]
     Follower(ShardId),
     #[error("a checkpoint of shard {0}")]
     Checkpoint(ShardId),

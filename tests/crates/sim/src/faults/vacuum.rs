@@ -27,9 +27,8 @@ const PUBLIC: &str = "public";
 /// An operator gives up after this time.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Time allowed for a vacuum without faults. That includes up to four minutes in which a node keeps log entries for a
-/// follower that has stopped catching up after its snapshot.
-const VACUUM_TIMEOUT: Duration = Duration::from_mins(2 + 4);
+/// Time allowed for a vacuum without faults.
+const VACUUM_TIMEOUT: Duration = Duration::from_secs(120);
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
