@@ -120,6 +120,16 @@ impl Action {
         matches!(self, Self::Extend | Self::Save(_))
     }
 
+    /// Whether the entry stays pending, but has no owner any more.
+    pub(crate) fn gives_back(&self) -> bool {
+        self.asks_for_redelivery() || matches!(self, Self::DeadLetter { .. })
+    }
+
+    /// Whether the consumer wants the entry to be delivered again.
+    pub(crate) fn asks_for_redelivery(&self) -> bool {
+        matches!(self, Self::Retry { .. } | Self::Release { .. } | Self::Unsent)
+    }
+
     /// The size of the action's reason, result or saved value.
     pub(crate) fn text_bytes(&self) -> usize {
         match self {

@@ -125,8 +125,7 @@ impl ApplyContext<'_> {
             results.push(result);
         }
         self.store_saves(key, name, &mut saves)?;
-        let given_back =
-            settlements.iter().filter(|(_, it)| it.reason().is_some() || *it == Action::Unsent);
+        let given_back = settlements.iter().filter(|(_, action)| action.gives_back());
         self.note_changed(key, name, given_back.map(|(token, _)| token.id));
         let acked = effects.ended_count;
         self.carry_out(key, name, effects)?;
@@ -186,7 +185,7 @@ impl Group {
         self.end_cancelled_run(token.id)
     }
 
-    /// Applies `action` to a pending entry. If the entry becomes a dead letter, the caller moves it afterwards.
+    /// Notes that the owner of a pending entry is at work, and applies its `action`.
     fn settle(
         &mut self,
         rules: Rules,
@@ -197,10 +196,22 @@ impl Group {
         effects: &mut Effects,
     ) -> Settled {
         if action.result().is_none() {
-            let gives_back =
-                matches!(action, Action::Retry { .. } | Action::Release { .. } | Action::Unsent);
-            effects.wakes_readers |= self.note_settlement(rules, id, now_ms) | gives_back;
+            effects.wakes_readers |=
+                self.note_settlement(rules, id, now_ms) | action.asks_for_redelivery();
         }
+        self.apply_action(rules, now_ms, id, pending, action, effects)
+    }
+
+    /// Applies `action` to a pending entry. If the entry becomes a dead letter, the caller moves it afterwards.
+    fn apply_action(
+        &mut self,
+        rules: Rules,
+        now_ms: u64,
+        id: EntryId,
+        pending: Pending,
+        action: &Action,
+        effects: &mut Effects,
+    ) -> Settled {
         let (deliveries, delay_ms) = match action {
             Action::Ack | Action::Complete(_) => {
                 self.end_job(
@@ -225,7 +236,14 @@ impl Group {
             Action::Release { delay_ms, .. } => {
                 (pending.deliveries().saturating_sub(1), Some(*delay_ms))
             }
-            Action::Unsent => (pending.deliveries().saturating_sub(1), Some(0)),
+            Action::Unsent => {
+                let settled =
+                    self.apply_action(rules, now_ms, id, pending, &Action::RELEASE, effects);
+                if pending.history.is_under_start_within {
+                    self.change_pending(id, Pending::put_under_start_within);
+                }
+                return settled;
+            }
             Action::DeadLetter { .. } => (DELIVERIES_MAX, Some(0)),
         };
         let Some(policy) = &self.meta.policy else {
@@ -234,13 +252,10 @@ impl Group {
         };
         let delay_ms = delay_ms.unwrap_or_else(|| policy.retry_delay_ms(rules, id, deliveries));
         let due_ms = now_ms.saturating_add(delay_ms);
-        if let Action::Release { .. } | Action::Unsent = action {
+        if let Action::Release { .. } = action {
             self.release_uncounted(rules, now_ms, due_ms, id, deliveries);
         } else {
             self.release_until(due_ms, id, deliveries);
-        }
-        if *action == Action::Unsent && pending.history.may_expire {
-            self.change_pending(id, Pending::expirable);
         }
         Settled::Done
     }

@@ -315,7 +315,7 @@ impl ReadingConsumer<'_> {
         self.intake.pending -= 1;
         let pending = Pending::delivered(Ownership::new(self.consumer, self.now_ms, 1));
         let may_expire = self.group.start_within_ms().is_some() && self.group.may_expire(id);
-        let pending = if may_expire { pending.expirable() } else { pending };
+        let pending = if may_expire { pending.put_under_start_within() } else { pending };
         self.group.set_pending(id, pending);
     }
 

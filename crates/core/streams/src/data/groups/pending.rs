@@ -93,7 +93,7 @@ pub(crate) struct History {
     /// How many deliveries were given back without counting.
     pub(crate) uncounted_deliveries: u8,
     /// STARTWITHIN applied to the job when it was delivered, and that delivery is still open or was never sent.
-    pub(crate) may_expire: bool,
+    pub(crate) is_under_start_within: bool,
 }
 
 /// A delivery to a call. The deliveries of a call are sorted by their times.
@@ -126,7 +126,7 @@ impl Pending {
 
     /// Whether the job is subject to STARTWITHIN again, since its only deliveries have reached no worker.
     pub(crate) fn is_unsent(&self) -> bool {
-        self.history.may_expire && !self.is_owned()
+        self.history.is_under_start_within && !self.is_owned()
     }
 
     pub(crate) fn is_snoozed(&self) -> bool {
@@ -225,8 +225,13 @@ impl Pending {
 impl Summand<EntryId> for Pending {
     fn hash_with(&self, id: &EntryId) -> u64 {
         let Queueing { turn, has_yielded } = self.queueing;
-        let History { has_timed_out, is_removed, is_unclaimable, uncounted_deliveries, may_expire } =
-            self.history;
+        let History {
+            has_timed_out,
+            is_removed,
+            is_unclaimable,
+            uncounted_deliveries,
+            is_under_start_within,
+        } = self.history;
         let (time_ms, of_state) = match self.state {
             PendingState::Delivered(it) => (it.since_ms, [true, it.is_shared_last, it.is_excused]),
             PendingState::Released { release, .. }
@@ -246,7 +251,8 @@ impl Summand<EntryId> for Pending {
             self.token().map_or(0, NonZeroU64::get),
             CallId::number(self.call()),
             self.promise().0.into(),
-            u64::from(may_expire) << u8::BITS | u64::from(uncounted_deliveries),
+            // One more bit among the flags would change the hashes of released formats.
+            u64::from(is_under_start_within) << u8::BITS | u64::from(uncounted_deliveries),
             flags.fold(turn as u64, |bits, flag| bits << 1 | u64::from(flag)),
         ])
     }

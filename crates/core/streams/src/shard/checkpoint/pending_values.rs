@@ -152,7 +152,7 @@ fn marks_of(pending: &Pending) -> u8 {
         pending.ownership().is_some_and(|it| it.is_shared_last),
         pending.ownership().is_some_and(|it| it.is_excused),
         pending.queueing.has_yielded,
-        pending.history.may_expire,
+        pending.history.is_under_start_within,
     ])
 }
 
@@ -201,9 +201,10 @@ fn read_pending(from: &mut Decoder, version: u8) -> Result<Pending, Fault> {
 
 fn read_marks(from: &mut Decoder, pending: &mut Pending) -> Result<(), Fault> {
     let call = CallId::of(from.number()?);
-    let [has_timed_out, is_removed, is_shared_last, is_excused, has_yielded, may_expire] =
+    let [has_timed_out, is_removed, is_shared_last, is_excused, has_yielded, is_under_start_within] =
         read_bits(from)?;
-    pending.history = History { has_timed_out, is_removed, may_expire, ..pending.history };
+    pending.history =
+        History { has_timed_out, is_removed, is_under_start_within, ..pending.history };
     pending.queueing = Queueing { turn: from.choice(&RetryTurn::ALL)?, has_yielded };
     let promise = PromisedAckWait(from.u32()?);
     if let PendingState::Delivered(ownership) = &mut pending.state {

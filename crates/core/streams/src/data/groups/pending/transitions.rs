@@ -51,7 +51,7 @@ impl Pending {
         let history = History {
             has_timed_out: self.is_suspect(),
             uncounted_deliveries: self.history.uncounted_deliveries,
-            may_expire: self.is_unsent(),
+            is_under_start_within: self.is_unsent(),
             ..History::default()
         };
         Self::entering(PendingState::Delivered(ownership), history)
@@ -60,7 +60,8 @@ impl Pending {
     /// The entry is given back to a group with a policy.
     pub(crate) fn given_back(self, due_ms: u64, deliveries: u64) -> Self {
         let release = Release { due_ms, last_consumer: self.last_consumer() };
-        let history = History { is_unclaimable: false, may_expire: false, ..self.history };
+        let history =
+            History { is_unclaimable: false, is_under_start_within: false, ..self.history };
         Self::entering(PendingState::after(release, deliveries), history)
     }
 
@@ -153,8 +154,8 @@ impl Pending {
     }
 
     /// A job under STARTWITHIN is delivered for the first time, or its node gives that delivery back unsent.
-    pub(crate) fn expirable(mut self) -> Self {
-        self.history.may_expire = true;
+    pub(crate) fn put_under_start_within(mut self) -> Self {
+        self.history.is_under_start_within = true;
         self
     }
 
