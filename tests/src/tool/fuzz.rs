@@ -56,9 +56,6 @@ pub(crate) struct Arguments {
     /// guided runs have kept, and new ones made from seeds
     #[arg(long)]
     timed: bool,
-    /// Only build the programs
-    #[arg(long)]
-    build: bool,
     /// Don't use the address sanitizer
     #[arg(long)]
     no_sanitizer: bool,
@@ -81,9 +78,6 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         Some(list) => listed_programs(list)?,
         None => built_programs(!arguments.timed, sanitizer.as_deref())?,
     };
-    if arguments.build {
-        return Ok(());
-    }
     let mut targets = targets_in(&programs)?;
     for name in &arguments.targets {
         anyhow::ensure!(targets.contains_key(name), "{name} is none of {:?}", targets.keys());
