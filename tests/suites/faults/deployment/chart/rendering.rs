@@ -1,6 +1,7 @@
 //! What the chart renders without a cluster, and the values that it refuses.
 
 mod long;
+
 use std::process::Command;
 
 use serde_json::Value;
@@ -89,7 +90,7 @@ fn monitoring_file(name: &str) -> String {
     std::fs::read_to_string(format!("{}/monitoring/{name}", chart())).unwrap()
 }
 
-/// Otherwise an alert would also fire for other releases.
+/// An alert whose metrics don't name the job would also fire for other releases.
 fn assert_each_metric_names_the_job(rules: &Value) {
     for rule in rules["groups"][0]["rules"].as_array().unwrap() {
         let expr = rule["expr"].as_str().unwrap();
