@@ -48,7 +48,7 @@ tests() {
     long) build_release && run_tests --include-ignored ;;
     esac
 }
-previous_release=7246cda
+previous_release=8090c26
 build_release() {
     export WEIR_TEST_RELEASED=$cache/released
     tests/data/released/build "$WEIR_TEST_RELEASED" $previous_release || return

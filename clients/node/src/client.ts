@@ -167,7 +167,7 @@ export class Client {
         message: { schedule: request },
         bytes: request.fields.reduce((sum, it) => sum + it.name.length + it.value.length, 0),
         responseIn: (result) => result.schedule,
-        attempt: this.#nodes.inNewestFormat((node, ...rest) => node.streams.schedule(request, ...rest), Boolean(own || waitMsMax)),
+        attempt: (node, ...rest) => node.streams.schedule(request, ...rest),
         repeatable,
       });
     return (await this.#tracing.sending(stream, [request], send, due.repeat !== undefined).catch(addIfUnknown(own ?? named))).name;

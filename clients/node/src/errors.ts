@@ -141,7 +141,3 @@ export function errorIn(failure: Failure__Output): WeirError {
   return new WeirError(failure.message || failure.reason, failure);
 }
 
-export function formatTooOld(): WeirError {
-  const message = "this needs the cluster's newest format: upgrade all nodes, then run `weir upgrade finish`";
-  return new WeirError(message, { code: status.FAILED_PRECONDITION, reason: "FORMAT_TOO_OLD" });
-}

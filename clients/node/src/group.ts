@@ -161,9 +161,8 @@ export class Group<J extends Job = Job> {
   async create({ fromEnd, existOk, ...options }: GroupOptions = {}): Promise<this> {
     const position = fromEnd ? { end: true } : null;
     const request = { ...this.#names, policy: policyOf(this.stream, options), position };
-    const needsNewestFormat = Boolean(request.policy.noProtect || options.startWithinMs || options.newestWins);
     try {
-      await this.#nodes.call(this.#nodes.inNewestFormat((node, ...rest) => node.groups.createGroup(request, ...rest), needsNewestFormat), true);
+      await this.#nodes.call((node, ...rest) => node.groups.createGroup(request, ...rest), true);
     } catch (error) {
       if (!(existOk && error instanceof WeirError && error.reason === "GROUP_EXISTS")) throw error;
     }
@@ -237,7 +236,7 @@ export class Group<J extends Job = Job> {
       message: { cancelJob: request },
       bytes: reason.length,
       responseIn: (result) => result.cancelJob,
-      attempt: this.#nodes.inNewestFormat((node, ...rest) => node.groups.cancelJob(request, ...rest), !job.id),
+      attempt: (node, ...rest) => node.groups.cancelJob(request, ...rest),
       // A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
       repeatable: (found) => found.state !== "JOB_STATE_UNKNOWN",
     });

@@ -15,11 +15,6 @@ const SAVED_BYTES_MAX = 8 << 10;
 /** The most causes of an error that go into a reason. */
 const CAUSES_MAX = 16;
 
-// In a group without a backoff, the delay after the first failure doubles with each further one. From format 18 on, the cluster
-// chooses these delays.
-const RETRY_MS_FIRST = 1000;
-const RETRY_MS_MAX = 300_000;
-
 export type Handler<J extends Job = Job> = (job: J) => unknown;
 
 /** Missing for a group without a policy. */
@@ -176,14 +171,6 @@ export function settlementOf(error: unknown): Settlement {
   const reason = cut(textOf(error));
   if (error instanceof Reject) return { action: "DEAD_LETTER", reason };
   return { action: "RETRY", reason, delayMs: error instanceof Retry ? error.delayMs : undefined };
-}
-
-/** Gives a retry a delay if neither its handler nor its group has. */
-export function delayed(settlement: Settlement, deliveries: number, rules: RetryRules): Settlement {
-  if (settlement.action !== "RETRY" || rules?.hasBackoff !== false) return settlement;
-  const delayMs = Math.min(RETRY_MS_FIRST * 2 ** (deliveries - 1), RETRY_MS_MAX);
-  const jitterMs = Math.floor((Math.random() * delayMs * rules.jitterPercent) / 100);
-  return { ...settlement, delayMs: settlement.delayMs ?? delayMs + jitterMs };
 }
 
 /** The way through bytes replaces half a surrogate pair, which is no UTF-8. */

@@ -3,7 +3,7 @@
 import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type CallOptions, connectivityState, Metadata, type requestCallback, type ServiceError, status } from "@grpc/grpc-js";
-import { errorOf, Failure, formatTooOld, Unavailable, UnknownOutcome, WeirError } from "./errors";
+import { errorOf, Failure, Unavailable, UnknownOutcome, WeirError } from "./errors";
 import { Gate } from "./gate";
 import type { Leader__Output } from "./generated/weir/v1/Leader";
 import { retryKnownMethods } from "./known-methods";
@@ -21,9 +21,8 @@ const RECONNECT_AFTER_MS = 1000;
 const OPEN_CALLS_MAX = 64;
 
 /** The previous release, and its format. Older nodes would ignore the newer fields of a request. */
-const OLDEST_RELEASE = "0.8.0";
-const OLDEST_FORMAT = 17;
-const NEWEST_FORMAT = 18;
+const OLDEST_RELEASE = "0.9.0";
+const OLDEST_FORMAT = 18;
 
 const NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)";
 
@@ -202,19 +201,6 @@ export class Nodes {
     this.#disconnect(node);
     Object.assign(node, this.#connect(node.address));
     this.#connectedAt = performance.now();
-  }
-
-  /** For a request with fields that a node of the previous release would ignore. The attempt fails unless the cluster knows them. */
-  inNewestFormat<T>(attempt: Attempt<T>, isNeeded = true): Attempt<T> {
-    const canSend = () => !isNeeded || this.#format >= NEWEST_FORMAT;
-    return (node, metadata, options, done) => {
-      if (canSend()) return attempt(node, metadata, options, done);
-      // The upgrade may have been finished since the last response.
-      return checkHealth(node, metadata, options, (error) => {
-        if (!error && canSend()) attempt(node, metadata, options, done);
-        else done(error ?? (formatTooOld() as Error as ServiceError));
-      });
-    };
   }
 
   /** Sends a request until a node answers it, or it must not be sent again. With a `stream`, it goes to that one's leader. */

@@ -6,7 +6,7 @@
 import type { JobState__Output } from "./generated/weir/v1/JobState";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import type { SettleResult__Output } from "./generated/weir/v1/SettleResult";
-import { delayed, type Job, JobLost, type LostBecause, Retry, type RetryRules, settlementOf } from "./job";
+import { type Job, JobLost, type LostBecause, Retry, type RetryRules, settlementOf } from "./job";
 
 const SETTLEMENTS_MAX = 1000;
 /** Every node accepts a message of twice this size. */
@@ -136,8 +136,7 @@ export class Runs {
   }
 
   settle(run: Run, outcome: Settlement): void {
-    const { token, count, rules } = run.delivery;
-    this.ended.push({ run, settlement: { token, ...delayed(outcome, count, rules) } });
+    this.ended.push({ run, settlement: { token: run.delivery.token, ...outcome } });
     if (outcome.action !== "ACK") return;
     if (this.#unconfirmed.size === UNCONFIRMED_MAX) this.#unconfirmed.delete(this.#unconfirmed.keys().next().value ?? "");
     this.#unconfirmed.set(run.job.id, { count, at: performance.now(), outcome });

@@ -38,13 +38,13 @@ export class ListedJob<T = unknown> extends Entry {
 export async function* listJobs<T>(nodes: Nodes, names: Names, selection: SelectionMessage, dataOf: (entry: Entry) => T): AsyncGenerator<ListedJob<T>> {
   const request = { ...names, selection, pageSize: PAGE_JOBS };
   const page = (pageToken: Buffer) =>
-    nodes.call(nodes.inNewestFormat<ListJobsResponse__Output>((node, ...rest) => node.groups.listJobs({ ...request, pageToken }, ...rest)), true, names.stream);
+    nodes.call<ListJobsResponse__Output>((node, ...rest) => node.groups.listJobs({ ...request, pageToken }, ...rest), true, names.stream);
   for await (const { jobs } of pages(page)) for (const it of jobs) yield new ListedJob(it, dataOf);
 }
 
 export async function cancelJobs(nodes: Nodes, request: Names & { selection: SelectionMessage; reason: string; dryRun: boolean }): Promise<number> {
   const step = (pageToken: Buffer) =>
-    nodes.call(nodes.inNewestFormat<CancelJobsResponse__Output>((node, ...rest) => node.groups.cancelJobs({ ...request, pageToken }, ...rest)), true, request.stream);
+    nodes.call<CancelJobsResponse__Output>((node, ...rest) => node.groups.cancelJobs({ ...request, pageToken }, ...rest), true, request.stream);
   let count = 0;
   for await (const { cancelled } of pages(step)) count += Number(cancelled);
   return count;
@@ -57,7 +57,7 @@ export async function redrive(
   const all = !Object.values(selection).some(Boolean);
   const request = { ...options, ...(all ? { all } : { selection }) };
   const step = (pageToken: Buffer) =>
-    nodes.call(nodes.inNewestFormat<RedriveResponse__Output>((node, ...rest) => node.groups.redrive({ ...request, pageToken }, ...rest), options.afresh || !all), false);
+    nodes.call<RedriveResponse__Output>((node, ...rest) => node.groups.redrive({ ...request, pageToken }, ...rest), false);
   const total = { redriven: 0, kept: 0 };
   for await (const { redriven, kept } of pages(step)) {
     total.redriven += Number(redriven);

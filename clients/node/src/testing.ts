@@ -9,7 +9,7 @@ import type { Delivery__Output } from "./generated/weir/v1/Delivery";
 import type { FetchResponse__Output } from "./generated/weir/v1/FetchResponse";
 import type { Settlement } from "./generated/weir/v1/Settlement";
 import { type Group, handle, INTERNALS } from "./group";
-import { delayed, type Handler, isFailure, Job, settlementOf } from "./job";
+import { type Handler, isFailure, Job, settlementOf } from "./job";
 import { acknowledgement } from "./job-state";
 import { storedJson } from "./json";
 import { fieldsOf } from "./payload";
@@ -78,7 +78,7 @@ export async function workUntilEmpty<J extends Job>(group: Group<J>, handler: Ha
       outcome = acknowledgement(job.id, await handle(group, handler, job), fetched.retryRules, warnOnConsole);
     } catch (error) {
       if (isFailure(error)) throw error;
-      outcome = delayed(settlementOf(error), job.deliveries, fetched.retryRules);
+      outcome = settlementOf(error);
     }
     await settle(outcome);
   }

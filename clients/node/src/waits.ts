@@ -69,12 +69,10 @@ export async function readJobs(nodes: Nodes, names: Names, ids: EntryId__Output[
   return jobs as [Job__Output, ...Job__Output[]];
 }
 
-export async function readJob({ nodes, reads }: Sources, names: Names, { id, request }: NameFields, needsVersion = false): Promise<Job__Output> {
+export async function readJob({ nodes, reads }: Sources, names: Names, { id, request }: NameFields): Promise<Job__Output> {
   const getJobs = { ...names, ids: id ? [id] : [], request };
   const shared = (await reads.read(names.stream, { getJobs }))?.getJobs?.jobs[0];
-  if (shared && !(needsVersion && shared.version === "0" && !CLOSED.has(shared.state))) return shared;
-  const attempt = nodes.inNewestFormat<GetJobsResponse__Output>((node, ...rest) => node.groups.getJobs(getJobs, ...rest), needsVersion || !id);
-  return (await nodes.call(attempt, true, names.stream)).jobs[0] as Job__Output;
+  return shared ?? ((await nodes.call<GetJobsResponse__Output>((node, ...rest) => node.groups.getJobs(getJobs, ...rest), true, names.stream)).jobs[0] as Job__Output);
 }
 
 /** A wait for a job's end, or the waits of a watch for its changes. */
@@ -120,7 +118,7 @@ export class Waiting {
   /** Reads the job until a node can be asked to report it. That needs its id, and for a watch a version. */
   async #begin(wait: Wait): Promise<void> {
     while (!this.id || this.seenVersion === "0") {
-      const job = await readJob(this.sources, this.names, this.#job, this.seenVersion !== undefined).catch((error) => {
+      const job = await readJob(this.sources, this.names, this.#job).catch((error) => {
         if (!(error instanceof WeirError && error.isTemporary)) throw error;
       });
       if (wait.isOver) return;

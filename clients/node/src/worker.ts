@@ -11,7 +11,7 @@ import { onAbort } from "./abort";
 import { Alarm, TIMER_MS_MAX } from "./alarm";
 import { ConsumeCall } from "./consume-call";
 import { idMessage, idOf, refuseUnknown, whole } from "./entry";
-import { formatTooOld, WeirError } from "./errors";
+import { WeirError } from "./errors";
 import type { ConsumeResponse__Output } from "./generated/weir/v1/ConsumeResponse";
 import type { Leader__Output } from "./generated/weir/v1/Leader";
 import type { Settlement } from "./generated/weir/v1/Settlement";
@@ -197,29 +197,28 @@ export class Worker {
     this.#call?.stop();
   }
 
-  #accept({ deliveries, ackWaitMs: stated, retryRules: rules, revokedTokens, savedBytesMax }: ConsumeResponse__Output): void {
+  #accept({ deliveries, ackWaitMs: stated, retryRules: rules, revokedTokens }: ConsumeResponse__Output): void {
     const now = performance.now();
     if (revokedTokens.length > 0) this.#runs.revoke(new Set(revokedTokens), now);
     const ackWaitMs = Number(stated) || Infinity;
-    const taken = deliveries.map((it) => this.#runOf(it, rules, ackWaitMs, now, savedBytesMax > 0)).filter((run) => this.#runs.take(run));
+    const taken = deliveries.map((it) => this.#runOf(it, rules, ackWaitMs, now)).filter((run) => this.#runs.take(run));
     this.#starting = this.#starting.then(() => this.#start(taken));
     this.#wake();
   }
 
   /** It is a method of its own so that the job's closure keeps no other job of its response in memory. */
-  #runOf(message: ConsumeResponse__Output["deliveries"][number], rules: ConsumeResponse__Output["retryRules"], ackWaitMs: number, now: number, canSave: boolean): Run {
+  #runOf(message: ConsumeResponse__Output["deliveries"][number], rules: ConsumeResponse__Output["retryRules"], ackWaitMs: number, now: number): Run {
     // A third of the time leaves two thirds for a failover.
     const extendEveryMs = ackWaitMs / 3;
     const lost = new AbortController();
-    const job = new Job(message, lost, (value) => this.#save(run, value, canSave));
+    const job = new Job(message, lost, (value) => this.#save(run, value));
     const { token } = message;
     const delivery = { token, count: job.deliveries, rules, extendEveryMs, extendAt: now + extendEveryMs, ackWaitMs, extendedAt: now, wasLate: false, wasRefused: false };
     const run: Run = { job, delivery, ticksCount: undefined, lost, isLost: false, savesCount: 0 };
     return run;
   }
 
-  #save(run: Run, value: Buffer, canSave: boolean): Promise<void> {
-    if (!canSave) throw formatTooOld();
+  #save(run: Run, value: Buffer): Promise<void> {
     this.#wake();
     return this.#runs.save(run, value);
   }

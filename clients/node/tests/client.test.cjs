@@ -23,7 +23,7 @@ async function nextEntry(client, stream, after = "0") {
 async function fakeNode(t, onRequest, headers = {}) {
   /** @type {grpc.handleBidiStreamingCall<object, object>} */
   const answer = (call) => {
-    call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": "17", ...headers }));
+    call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": "18", ...headers }));
     call.on("end", () => call.end());
     call.on("data", ({ appends }) => {
       const error = onRequest(call, appends);
@@ -391,7 +391,7 @@ for (const kind of ["follower", "worker"]) {
     };
     /** @type {grpc.handleUnaryCall<object, object>} */
     const ready = (call, done) => {
-      call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": "17" }));
+      call.sendMetadata(grpc.Metadata.fromHttp2Headers({ "weir-format": "18" }));
       done(null, {});
     };
     const check = { ...v1.Streams.service.Append, path: "/grpc.health.v1.Health/Check" };
@@ -410,7 +410,7 @@ test("nothing is sent to a cluster that is too old", async (t) => {
   const count = (_, appends) => {
     appendsCount += appends.length;
   };
-  const client = await fakeNode(t, count, { "weir-format": "16" });
+  const client = await fakeNode(t, count, { "weir-format": "17" });
   await assert.rejects(client.append("s", { n: 1 }), { reason: "FORMAT_TOO_OLD" });
   await assert.rejects(all(client.follow("s")), { reason: "FORMAT_TOO_OLD" });
   assert.equal(appendsCount, 0);

@@ -24,7 +24,7 @@ from weir._runs import Run
 from weir.testing import make_job, work_until_empty
 from weir.v1 import cluster_pb2, groups_pb2, streams_pb2
 
-FORMAT = ("weir-format", "17")
+FORMAT = ("weir-format", "18")
 APPENDED = streams_pb2.AppendManyResponse(results=[{"appended": {"id": {"ms": 7}}}]).SerializeToString()
 
 
@@ -220,7 +220,7 @@ def test_a_client_with_one_address_connects_anew() -> None:
     server.stop(None)
 
 
-@pytest.mark.parametrize(("said", "message"), [([("weir-format", "16")], "weir upgrade finish"), ([], "a version before 0.8.0")])
+@pytest.mark.parametrize(("said", "message"), [([("weir-format", "17")], "weir upgrade finish"), ([], "a version before 0.9.0")])
 def test_nothing_is_sent_to_a_cluster_that_is_too_old(said: list[tuple[str, str]], message: str) -> None:
     methods = set()
 

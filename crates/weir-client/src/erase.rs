@@ -6,7 +6,6 @@ use weir_proto::v1;
 pub use weir_proto::v1::{NodeVacuum, VacuumResponse as VacuumProgress, VacuumStage};
 
 use crate::call::method;
-use crate::format;
 use crate::selection::empty_condition;
 use crate::{Client, Detail, EntryId, Error, IntoBytes, Selection};
 
@@ -101,7 +100,6 @@ impl Client {
     /// The selection or one of its conditions is empty, the stream doesn't exist, or a call fails. Some entries may then be erased; repeat the erasure.
     pub async fn erase(&self, erasure: Erasure) -> Result<Erased, Error> {
         let mut request = erasure.checked()?;
-        self.require_format(format::NEWEST).await?;
         let mut erased = Erased::default();
         loop {
             let step = self.idempotent(request.clone(), method!(streams, erase)).await?;
@@ -122,9 +120,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// The upgrade to this version is not finished, or the call fails.
+    /// The call fails.
     pub async fn vacuum(&self, id: u64) -> Result<VacuumProgress, Error> {
-        self.require_format(format::NEWEST).await?;
         self.idempotent(v1::VacuumRequest { id }, method!(cluster, vacuum)).await
     }
 }

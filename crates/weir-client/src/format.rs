@@ -1,4 +1,4 @@
-//! Refuses a cluster that is too old for a request, before the request is sent. Older nodes would ignore its newer fields.
+//! Refuses a cluster that is too old, before any request is sent. Older nodes would ignore the newer fields of requests.
 
 use std::sync::atomic::Ordering;
 
@@ -11,16 +11,13 @@ use crate::error::Effect;
 use crate::gate::expired;
 use crate::{Client, Detail, Error};
 
-/// The format of the previous release, 0.8.0, which every request on streams and groups needs.
-const OLDEST: u32 = 17;
-
-/// The format with erasures, and with groups that opt out of the protection of their jobs.
-pub(crate) const NEWEST: u32 = 18;
+/// The format of the previous release, 0.9.0, which every request on streams and groups needs.
+const OLDEST: u32 = 18;
 
 impl Client {
     /// Fails unless this client works with the cluster. Only the first calls ask a node.
     pub(crate) async fn check_cluster(&self) -> Result<(), Error> {
-        self.require_format(OLDEST).await
+        self.require_format(|| Retries::new(self), |_, _| {}).await
     }
 
     /// As [`Client::check_cluster`], with the caller's timeouts. `on_failure` is told of each attempt that fails.
@@ -29,21 +26,15 @@ impl Client {
         retries: Retries,
         on_failure: impl Fn(&ChosenNode, &Status),
     ) -> Result<(), Error> {
-        self.require_format_with(OLDEST, || retries, on_failure).await
+        self.require_format(|| retries, on_failure).await
     }
 
-    /// Fails unless the cluster uses at least this format.
-    pub(crate) async fn require_format(&self, needed: u32) -> Result<(), Error> {
-        self.require_format_with(needed, || Retries::new(self), |_, _| {}).await
-    }
-
-    async fn require_format_with(
+    async fn require_format(
         &self,
-        needed: u32,
         retries: impl FnOnce() -> Retries,
         on_failure: impl Fn(&ChosenNode, &Status),
     ) -> Result<(), Error> {
-        let has_it = || self.0.format.load(Ordering::Relaxed) >= needed;
+        let has_it = || self.0.format.load(Ordering::Relaxed) >= OLDEST;
         if has_it() {
             return Ok(());
         }
@@ -57,7 +48,7 @@ impl Client {
         let attempt = |node: ChosenNode| async move {
             let failure = match self.brief_status_of(node.clone()).await {
                 // A node that is starting may not know the format yet.
-                Ok(status) if !status.get_ref().ready && status.get_ref().format < needed => {
+                Ok(status) if !status.get_ref().ready && status.get_ref().format < OLDEST => {
                     Status::unavailable("the node is not ready")
                 }
                 Ok(status) => return Ok(status),
@@ -68,11 +59,11 @@ impl Client {
         };
         let used =
             self.call_with(retries, Route::AnyNode, Effect::Read, attempt).await?.format.max(1);
-        if used >= needed {
+        if used >= OLDEST {
             return Ok(());
         }
         let message = format!(
-            "the cluster's format is {used}, and this needs {needed}: upgrade all nodes, then run \
+            "the cluster's format is {used}, and this library needs {OLDEST}: upgrade all nodes, then run \
              `weir upgrade finish`"
         );
         Err(Error::Refused(Detail::because("FORMAT_TOO_OLD", message)))

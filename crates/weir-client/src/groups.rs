@@ -9,7 +9,6 @@ use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
 use crate::error::Effect;
-use crate::format;
 use crate::policy::ms;
 use crate::shared_reads::{Read, ReadResult};
 use crate::{Client, EntryId, Error, Holds, IntoBytes, Pause, Policy, Position, limits, pages};
@@ -135,7 +134,7 @@ impl ConsumerGroup {
     /// [`Error::Exists`] if the group has another policy. Its controls count only if `policy` has
     /// [`Policy::controls`].
     pub async fn create(&self, policy: Policy, position: Position) -> Result<(), Error> {
-        let client = self.checked_for(Some(&policy)).await?;
+        let client = &self.client;
         let policy = Some(policy.into());
         let position = Some(position.into());
         let message = about!(self, CreateGroupRequest { policy, position });
@@ -149,7 +148,7 @@ impl ConsumerGroup {
     ///
     /// [`Error::NotFound`] if the stream or the group does not exist.
     pub async fn set_policy(&self, policy: Option<Policy>) -> Result<(), Error> {
-        let client = self.checked_for(policy.as_ref()).await?;
+        let client = &self.client;
         let change =
             Some(policy.map_or(Change::RemovePolicy(true), |it| Change::Policy(it.into())));
         let message = about!(self, UpdateGroupRequest { change });
@@ -283,14 +282,6 @@ impl ConsumerGroup {
         let cancelled = Some(v1::CancelledRuns { consumer, idle_ms: ms(idle) });
         let message = about!(self, RequeueRequest { cancelled });
         Ok(self.client.unary(Effect::Write, message, method!(groups, requeue)).await?.freed)
-    }
-
-    /// Returns the client after checking that the cluster's format has every option of `policy`.
-    async fn checked_for(&self, policy: Option<&Policy>) -> Result<&Client, Error> {
-        if policy.is_some_and(Policy::needs_newest_format) {
-            self.client.require_format(format::NEWEST).await?;
-        }
-        Ok(&self.client)
     }
 }
 

@@ -9,7 +9,7 @@ use weir_proto::v1;
 
 use crate::job_waits::{outcome_of, timed_out};
 use crate::policy::ms;
-use crate::{ConsumerGroup, EntryId, Error, JobHandle, JobName, JobState, format, limits};
+use crate::{ConsumerGroup, EntryId, Error, JobHandle, JobName, JobState, limits};
 
 const READ_AGAIN: Duration = Duration::from_millis(limits::JOB_READ_AGAIN_MS);
 
@@ -45,7 +45,7 @@ impl JobHandle {
             let job = match &seen {
                 Some(seen) if JobState::from(seen.clone()).has_ended() => return Ok(None),
                 Some(seen) => handle.next_change(seen).await?,
-                None => handle.first_state().await?,
+                None => handle.read_through_outages().await?,
             };
             let state =
                 outcome_of(&handle.name, job.clone()).unwrap_or_else(|| Ok(job.clone().into()))?;
@@ -54,12 +54,6 @@ impl JobHandle {
             Ok(Some((state, (handle, Some(job)))))
         };
         stream::try_unfold((self.clone(), None), next).boxed()
-    }
-
-    async fn first_state(&self) -> Result<v1::Job, Error> {
-        let job = self.read_through_outages().await?;
-        self.group.client.require_format(format::NEWEST).await?;
-        Ok(job)
     }
 
     async fn id_once_due(&self) -> Result<EntryId, Error> {

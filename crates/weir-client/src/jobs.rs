@@ -7,7 +7,7 @@ use crate::error::Effect;
 use crate::groups::about;
 use crate::shared_reads::{Read, ReadResult};
 use crate::shared_writes::{Repeating, Write, WriteResult, mismatch};
-use crate::{ConsumerGroup, Detail, EntryId, Error, JobHandle, JobName, JobState, format};
+use crate::{ConsumerGroup, Detail, EntryId, Error, JobHandle, JobName, JobState};
 
 impl ConsumerGroup {
     /// Returns the state of a job. Unless the group keeps outcomes, a job that has ended is [`JobState::Unknown`].
@@ -79,7 +79,7 @@ impl JobHandle {
     /// [`Client::unschedule`](crate::Client::unschedule).
     pub async fn cancel(&self, reason: impl Into<String>) -> Result<JobState, Error> {
         let client = &self.group.client;
-        let (id, request) = self.checked_name().await?;
+        let (id, request) = self.name.fields();
         let reason = reason.into();
         let message = about!(self.group, CancelJobRequest { id, request, reason });
         let first = Write::CancelJob(message.clone());
@@ -97,7 +97,7 @@ impl JobHandle {
 
     pub(crate) async fn read(&self) -> Result<v1::Job, Error> {
         let group = &self.group;
-        let (id, request) = self.checked_name().await?;
+        let (id, request) = self.name.fields();
         let ids = Vec::from_iter(id);
         let message = about!(group, GetJobsRequest { ids, request });
         let shared = group.client.read_shared(&group.stream, Read::GetJobs(message.clone()));
@@ -107,12 +107,5 @@ impl JobHandle {
             return Ok(job);
         }
         Ok(group.read_jobs(message).await?.swap_remove(0))
-    }
-
-    async fn checked_name(&self) -> Result<(Option<v1::EntryId>, Option<v1::JobRequest>), Error> {
-        if let JobName::Request { .. } = self.name {
-            self.group.client.require_format(format::NEWEST).await?;
-        }
-        Ok(self.name.fields())
     }
 }

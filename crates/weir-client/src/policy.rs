@@ -20,8 +20,7 @@ pub struct Policy {
     /// After how many deliveries an entry is given up, and the stream that it moves to. With 0
     /// deliveries there is no limit, and only rejected entries move.
     pub dead_letter: Option<(u32, Bytes)>,
-    /// States the default: retention keeps the group's unfinished jobs. A cluster before format 18 keeps them only with
-    /// this option.
+    /// States the default: retention keeps the group's unfinished jobs.
     pub protect: bool,
     /// With `Some(true)`, retention and idle time may remove the group's unfinished jobs. With `None`, a group keeps what
     /// it has. The status of a protected group has `None`.
@@ -121,13 +120,6 @@ impl Policy {
     #[must_use]
     pub fn newest_wins(self, is_on: bool) -> Self {
         Self { newest_wins: Some(is_on), ..self }
-    }
-
-    /// Whether it sets an option that an older node would ignore.
-    pub(crate) fn needs_newest_format(&self) -> bool {
-        self.no_protect == Some(true)
-            || self.newest_wins == Some(true)
-            || self.start_within.is_some_and(|it| !it.is_zero())
     }
 }
 

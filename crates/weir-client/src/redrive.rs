@@ -8,7 +8,7 @@ use weir_proto::v1;
 use crate::call::method;
 use crate::error::Effect;
 use crate::groups::about;
-use crate::{ConsumerGroup, Detail, EntryId, Error, Selection, format, limits};
+use crate::{ConsumerGroup, Detail, EntryId, Error, Selection, limits};
 
 /// Which dead letters [`ConsumerGroup::redrive_with`] gives back, and how.
 #[derive(Clone, Debug, PartialEq)]
@@ -122,9 +122,6 @@ impl ConsumerGroup {
                 message.all = message.selection.is_none();
                 message.page_token = page_token.clone();
             }
-        }
-        if afresh || message.selection.is_some() {
-            self.client.require_format(format::NEWEST).await?;
         }
         let step = self.client.unary(Effect::Write, message, method!(groups, redrive)).await?;
         match &mut left.letters {

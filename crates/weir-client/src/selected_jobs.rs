@@ -6,7 +6,7 @@ use weir_proto::v1;
 use crate::call::{Route, method};
 use crate::error::Effect;
 use crate::groups::about;
-use crate::{ConsumerGroup, Entry, Error, JobState, Selection, format, limits, pages};
+use crate::{ConsumerGroup, Entry, Error, JobState, Selection, limits, pages};
 
 /// A job with its entry, from [`ConsumerGroup::jobs`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl ConsumerGroup {
             let group = group.clone();
             let selection = selection.clone();
             async move {
-                let selection = Some(group.checked(selection).await?);
+                let selection = Some(selection.checked()?);
                 let page_size = limits::REQUEST_ITEMS as u32;
                 let message = about!(group, ListJobsRequest { selection, page_size, page_token });
                 let route = Route::LeaderOf(group.stream.clone());
@@ -69,7 +69,7 @@ impl ConsumerGroup {
         reason: String,
         dry_run: bool,
     ) -> Result<u64, Error> {
-        let selection = Some(self.checked(selection).await?);
+        let selection = Some(selection.checked()?);
         let mut message = about!(self, CancelJobsRequest { selection, reason, dry_run });
         let mut count = 0;
         loop {
@@ -84,12 +84,6 @@ impl ConsumerGroup {
             }
             message.page_token = step.next_page_token;
         }
-    }
-
-    async fn checked(&self, selection: Selection) -> Result<v1::Selection, Error> {
-        let message = selection.checked()?;
-        self.client.require_format(format::NEWEST).await?;
-        Ok(message)
     }
 }
 

@@ -16,7 +16,7 @@ use crate::error::{Effect, failure};
 use crate::many::timed_out;
 pub(crate) use crate::write_queue::Repeating;
 use crate::write_queue::{Name, Run, Waiting, WriteQueue};
-use crate::{Client, Detail, Error, format, limits};
+use crate::{Client, Detail, Error, limits};
 
 /// What a batch has done with a write.
 enum Tried {
@@ -191,11 +191,6 @@ impl Client {
     async fn write_alone(&self, name: &Name, waiting: &Waiting) -> Result<WriteResult, Error> {
         let route = Route::LeaderOf(name.stream.clone());
         let since = waiting.since;
-        // Only a node that knows these fields takes a batch, but an older one would ignore them in a call of its own.
-        if matches!(&waiting.write, Write::Schedule(it) if it.wait_ms_max > 0 || !it.request_id.is_empty())
-        {
-            self.require_format(format::NEWEST).await?;
-        }
         match (waiting.write.clone(), waiting.repeating) {
             (Write::Schedule(it), Repeating::Always) => self
                 .idempotent_since(since, route, it, method!(streams, schedule))

@@ -128,7 +128,7 @@ class Consumer:
                     call.note(response)
                     self._state.follow_leader(nodes, node, response)
                     if runs:
-                        self._state.accept(runs, can_save=response.saved_bytes_max > 0)
+                        self._state.accept(runs)
                         self._changed.notify_all()
                     if response.revoked_tokens:
                         self._state.revoke(response.revoked_tokens)

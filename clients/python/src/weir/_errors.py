@@ -164,6 +164,3 @@ def error_in(failure: streams_pb2.Failure) -> Error:
     return Error(failure.message or failure.reason, _CODES[failure.code], failure.reason, failure.metadata)
 
 
-def format_too_old() -> Error:
-    message = "this needs the cluster's newest format: upgrade all nodes, then run `weir upgrade finish`"
-    return Error(message, grpc.StatusCode.FAILED_PRECONDITION, "FORMAT_TOO_OLD")

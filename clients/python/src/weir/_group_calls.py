@@ -132,9 +132,8 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
             policy.dead_letter_stream = f"{self.stream}:dead" if "}" in self.stream else f"{{{self.stream}}}:dead"
         position = groups_pb2.Position(end=True) if from_end else None
         request = groups_pb2.CreateGroupRequest(stream=self.stream, group=self.name, policy=policy, position=position)
-        needs_newest = bool(policy.no_protect or policy.start_within_ms or policy.newest_wins)
         try:
-            yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True, needs_newest_format=needs_newest)
+            yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True)
         except Error as error:
             if not (exist_ok and error.reason == "GROUP_EXISTS"):
                 raise
@@ -166,7 +165,7 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         request = groups_pb2.CancelJobRequest(stream=self.stream, group=self.name, reason=reason, **name_fields(name))
         # A group without outcomes forgets a job that an earlier attempt has cancelled, and that job may be running.
         call = Call(lambda node: node.groups.CancelJob, request, repeatable=True, may_share=True, is_conclusive=_is_known)
-        return state_of((yield call._replace(needs_newest_format=request.HasField("request"))))
+        return state_of((yield call))
 
     def _listing(self, selection: Selection) -> JobListing:
         return JobListing((self.stream, self.name), self._selection(selection), self._convert)

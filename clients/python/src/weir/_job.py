@@ -1,6 +1,5 @@
 """What a handler gets, and how its outcome settles the delivery."""
 
-import random
 import threading
 from collections.abc import Awaitable, Iterator
 from dataclasses import dataclass, field
@@ -14,11 +13,6 @@ from .v1 import groups_pb2
 # The limits of a node, which would refuse a whole batch of settlements for one above them.
 _DELAY_MS_MAX = 30 * 86_400_000
 _REASON_MAX = 1024
-
-# In a group without a backoff, the delay after the first failure doubles with each further one. From format 18 on, the cluster
-# chooses these delays.
-_RETRY_MS_FIRST = 1000
-_RETRY_MS_MAX = 300_000
 
 # The most causes of an exception that go into a reason.
 _CAUSES_MAX = 16
@@ -166,9 +160,7 @@ def retry_rules_of(response: groups_pb2.ConsumeResponse | groups_pb2.FetchRespon
     return response.retry_rules if response.HasField("retry_rules") else None
 
 
-def settlement_of(
-    token: str, error: BaseException | None, deliveries: int, rules: groups_pb2.RetryRules | None
-) -> groups_pb2.Settlement:
+def settlement_of(token: str, error: BaseException | None) -> groups_pb2.Settlement:
     if error is None:
         return groups_pb2.Settlement(token=token, action=groups_pb2.ACK)
     if isinstance(error, Snooze):
@@ -176,9 +168,6 @@ def settlement_of(
     if isinstance(error, Reject):
         return groups_pb2.Settlement(token=token, action=groups_pb2.DEAD_LETTER, reason=_reason_of(error))
     delay_ms = error.delay_ms if isinstance(error, Retry) else None
-    if delay_ms is None and rules is not None and not rules.has_backoff:
-        delay_ms = min(_RETRY_MS_FIRST << min(deliveries - 1, 20), _RETRY_MS_MAX)
-        delay_ms += random.randint(0, delay_ms * rules.jitter_percent // 100)
     return groups_pb2.Settlement(token=token, action=groups_pb2.RETRY, delay_ms=delay_ms, reason=_reason_of(error))
 
 

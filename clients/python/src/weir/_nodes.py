@@ -19,7 +19,6 @@ from ._errors import (
     Unavailable,
     UnknownOutcome,
     error_of,
-    format_too_old,
 )
 from ._leaders import PROBE_TIMEOUT, Leaders
 from ._node import Node
@@ -39,9 +38,8 @@ _RECONNECT_AFTER = 1.0
 _PROBE = b""
 
 # The previous release, and its format. Older nodes would ignore the newer fields of a request.
-_OLDEST_RELEASE = "0.8.0"
-_OLDEST_FORMAT = 17
-_NEWEST_FORMAT = 18
+_OLDEST_RELEASE = "0.9.0"
+_OLDEST_FORMAT = 18
 
 _INCONCLUSIVE = "the reply to an attempt was lost, and the repeated call can't tell whether that attempt has taken effect"
 _NEVER_REACHED = "no node has answered; check TLS, and that these are gRPC ports (6381, not 6379)"
@@ -61,8 +59,6 @@ class Call(NamedTuple):
     """Whether it is a small read or write that first tries to share a call with others."""
     is_conclusive: Callable[[Any], bool] = lambda _: True
     """Whether a response tells what has happened, even if an earlier attempt has taken effect."""
-    needs_newest_format: bool = False
-    """Whether it has fields that a node of the previous release would ignore."""
 
 
 class Send(NamedTuple):
@@ -215,16 +211,9 @@ class Nodes:
         if time.monotonic() >= deadline:
             raise Unavailable.after(error, "no node has served the read in time") from None
 
-    def may_lack_format_for(self, call: Call) -> bool:
-        return call.needs_newest_format and self._format < _NEWEST_FORMAT
-
     def attempts(self, call: Call, deadline: float, *, may_have_happened: bool = False) -> Steps[Any]:
         """Sends a request until a node answers it, or it must not be sent again. It `may_have_happened` in a batch before."""
-        method, request, repeatable, _, is_conclusive, _ = call
-        if self.may_lack_format_for(call):
-            yield from self.attempts(Call(lambda node: node.health_check, _PROBE, repeatable=True), deadline)  # type: ignore[arg-type]
-            if self.may_lack_format_for(call):
-                raise format_too_old()
+        method, request, repeatable, _, is_conclusive = call
         limit = FIRST_ATTEMPT
         for pause in pauses():
             began = time.monotonic()

@@ -89,7 +89,7 @@ class Run:
     saves_count: int = 0
 
     def settlement(self, error: BaseException | None) -> groups_pb2.Settlement:
-        settlement = settlement_of(self.delivery.token, error, self.delivery.count, self.delivery.rules)
+        settlement = settlement_of(self.delivery.token, error)
         if error is None and self.result is not None:
             settlement.MergeFrom(self.result)
         return settlement

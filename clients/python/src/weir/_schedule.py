@@ -31,8 +31,7 @@ class When(TypedDict, total=False):
 
 def schedule(stream: str, fields: Fields, when: When, timeout: float, tracing: Tracing) -> Calls[str]:
     request = _request(stream, fields, when)
-    needs_newest = bool(request.request_id or request.wait_ms_max)
-    call = Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout), may_share=True, needs_newest_format=needs_newest)
+    call = Call(lambda node: node.streams.Schedule, request, _is_repeatable(request, timeout), may_share=True)
     try:
         with tracing.sending(stream, request):
             scheduled = yield call

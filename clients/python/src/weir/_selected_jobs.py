@@ -51,7 +51,7 @@ class JobListing:
         self.is_done = False
 
     def next_page(self) -> Calls[list[ListedJob]]:
-        page = yield Call(lambda node: node.groups.ListJobs, self._request, repeatable=True, needs_newest_format=True)
+        page = yield Call(lambda node: node.groups.ListJobs, self._request, repeatable=True)
         self._request.page_token = page.next_page_token
         self.is_done = not page.next_page_token
         return [ListedJob(id_of(it.entry.id), fields_of(it.entry), state_of(it.job), self._convert) for it in page.jobs]
@@ -59,7 +59,7 @@ class JobListing:
 
 def cancel_selected(names: Names, selection: groups_pb2.Selection, reason: str, dry_run: bool) -> Calls[int]:
     request = groups_pb2.CancelJobsRequest(stream=names[0], group=names[1], selection=selection, reason=reason, dry_run=dry_run)
-    steps = yield from _all_steps(Call(lambda node: node.groups.CancelJobs, request, repeatable=True, needs_newest_format=True))
+    steps = yield from _all_steps(Call(lambda node: node.groups.CancelJobs, request, repeatable=True))
     return sum(step.cancelled for step in steps)
 
 
@@ -68,7 +68,7 @@ def redrive(names: Names, selection: groups_pb2.Selection, add_missing: bool, af
     request = groups_pb2.RedriveRequest(
         stream=names[0], group=names[1], all=is_all, selection=None if is_all else selection, add_missing=add_missing, afresh=afresh
     )
-    steps = yield from _all_steps(Call(lambda node: node.groups.Redrive, request, repeatable=False, needs_newest_format=afresh or not is_all))
+    steps = yield from _all_steps(Call(lambda node: node.groups.Redrive, request, repeatable=False))
     total = Redriven(sum(step.redriven for step in steps), sum(step.kept for step in steps))
     if total.kept:
         raise LettersKept(total.redriven, total.kept, add_missing)

@@ -58,7 +58,7 @@ class Transport:
 
     def call(self, call: Call, time_limit: float = math.inf) -> Any:  # noqa: ANN401
         """`time_limit` can shorten the client's timeout."""
-        may_share = call.may_share and not self._nodes.may_lack_format_for(call)
+        may_share = call.may_share
         if isinstance(call.request, SmallRead) and may_share and (response := self.read_shared(call.request)) is not None:
             return response
         return drive(self.nodes.attempts(call, time.monotonic() + min(self.timeout, time_limit)), self.perform)

@@ -79,14 +79,13 @@ class Wait:
         raise NoOutcome("the group keeps no outcomes; declare it with `keep_outcomes`")
 
 
-def read_job(names: Names, name: JobName, *, needs_version: bool = False) -> Calls[groups_pb2.Job]:
+def read_job(names: Names, name: JobName) -> Calls[groups_pb2.Job]:
     request = groups_pb2.GetJobsRequest(stream=names[0], group=names[1])
     if isinstance(name, groups_pb2.JobRequest):
         request.request.CopyFrom(name)
     else:
         request.ids.append(name)
-    needs_newest = needs_version or request.HasField("request")
-    job: groups_pb2.Job = (yield Call(lambda node: node.groups.GetJobs, request, repeatable=True, may_share=True, needs_newest_format=needs_newest)).jobs[0]
+    job: groups_pb2.Job = (yield Call(lambda node: node.groups.GetJobs, request, repeatable=True, may_share=True)).jobs[0]
     return job
 
 
@@ -95,7 +94,7 @@ def first_reads(wait: Wait) -> Generator[Call | float, Any, JobState | None]:
     while wait.needs_read:
         pause = _READ_PAUSE_MIN
         try:
-            job = yield from read_job(wait.names, wait.job, needs_version=wait.seen_version is not None)
+            job = yield from read_job(wait.names, wait.job)
         except Error as error:
             if not error.is_temporary:
                 raise

@@ -16,7 +16,7 @@ import grpc
 from ._batches import Batches
 from ._consume_call import ConsumeCall, OnResults, SendRequest
 from ._entry import id_message, id_of
-from ._errors import Error, UnknownOutcome, format_too_old
+from ._errors import Error, UnknownOutcome
 from ._handlers import Handlers
 from ._job import Reject, Retry, Snooze, is_failure
 from ._node import MESSAGE_BYTES_MAX, Node
@@ -67,7 +67,6 @@ class WorkerState:
         self._unanswered_count = 0
         self._error: Exception | None = None
         # Whether the cluster's format has saved values, as the last delivery has said.
-        self._can_save = False
         self.is_stopping = False
         self.is_receiving = True
         self.is_settling = True
@@ -120,8 +119,7 @@ class WorkerState:
     def _free_count(self) -> int:
         return 0 if self.is_stopping else max(self._plan.concurrency - self._runs.places_count, 0)
 
-    def accept(self, runs: list[Run], *, can_save: bool) -> None:
-        self._can_save = can_save
+    def accept(self, runs: list[Run]) -> None:
         calls = []
         for run in filter(self._runs.take, runs):
             if self.is_stopping:
@@ -137,10 +135,7 @@ class WorkerState:
         self._begin_due_batch()
 
     def queue_save(self, run: Run, save: Save) -> None:
-        if self._can_save:
-            self._runs.add_save(run, save)
-        else:
-            save.outcome.set_exception(format_too_old())
+        self._runs.add_save(run, save)
 
     def revoke(self, tokens: Sequence[str]) -> None:
         self._runs.revoke(set(tokens), time.monotonic())

@@ -62,28 +62,21 @@ pub enum Feature {
     RulesV17,
     /// Groups keep the outcomes of jobs, cancel jobs, and deliver by priority.
     Jobs,
-
-    // These wait until the upgrade from the previous release is finished.
-    /// A log entry switches a shard to the rules of format 18.
     RulesV18,
-    /// Retention keeps the unfinished jobs of every group, except of one whose policy has NOPROTECT.
+    /// The option NOPROTECT in the policy of a consumer group.
     NoProtect,
-    /// An append with a request id can carry a hash of its fields, which a repeat must match.
-    ComparedRequests,
-    /// One command frees the keys that the cancelled jobs of a group still keep.
-    FreedKeys,
-    /// Commands erase entries with all that groups keep of them, and blocks can have blank entries.
+    /// Blocks can have blank entries.
     Erasure,
-    /// A query tells what other limits would remove from a stream.
-    Forecasts,
-    /// A job can have a saved value, and a watch can follow its changes.
+    /// A job can have a saved value.
     SavedValues,
     /// A policy can have STARTWITHIN or NEWESTWINS.
     SelfEndingJobs,
-    /// A job can be named by its request id.
-    JobsByRequest,
     /// A scheduled entry that is replaced again and again can have a longest wait.
     LongestWaits,
+
+    // These wait until the upgrade from the previous release is finished.
+    /// A log entry switches a shard to the rules of format 19.
+    RulesV19,
 }
 
 impl Feature {
@@ -119,14 +112,11 @@ impl Feature {
             Self::RulesV17 | Self::Jobs => const { Format::supported(17) },
             Self::RulesV18
             | Self::NoProtect
-            | Self::ComparedRequests
-            | Self::FreedKeys
             | Self::Erasure
-            | Self::Forecasts
             | Self::SavedValues
             | Self::SelfEndingJobs
-            | Self::JobsByRequest
             | Self::LongestWaits => const { Format::supported(18) },
+            Self::RulesV19 => const { Format::supported(19) },
         }
     }
 }
@@ -137,13 +127,13 @@ impl Format {
 
     /// The format of the previous release. A node acts under no older one: it only reads older data, and replays
     /// older logs.
-    pub const OLDEST: Self = Self(17);
+    pub const OLDEST: Self = Self(18);
 
     /// The release whose format is [`Format::OLDEST`]. No earlier program forms a cluster with this one.
-    pub const OLDEST_RELEASE: &str = "0.8.0";
+    pub const OLDEST_RELEASE: &str = "0.9.0";
 
     /// The newest format that this program supports.
-    pub const NEWEST: Self = Self(18);
+    pub const NEWEST: Self = Self(19);
 
     /// A format up to [`Format::NEWEST`]. In a `const` block, a higher number fails the build: no
     /// cluster would ever reach its features.

@@ -18,11 +18,10 @@ impl StreamsService {
         deadline: Option<Deadline>,
     ) -> Result<v1::AppendAllResponse, CallFailure> {
         let producer = convert::producer(request.producer, request.request_id, AddId::Auto)?;
-        let format = self.backend.shards.format();
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         let producer = convert::numbered(producer, request.answered)?;
         let entries = entries(request.entries, self.entry_bytes_max)?;
-        let producer = producer.map(|it| it.comparing(&entries, request.first_wins, format));
+        let producer = producer.map(|it| it.comparing(&entries, request.first_wins));
         let add =
             AddAll { key, last_id: request.last_id.map(convert::entry_id), producer, entries };
         Ok(v1::AppendAllResponse { ids: self.ids_of(Command::AddAll(add), deadline).await? })
@@ -38,9 +37,7 @@ impl StreamsService {
         for append in request.appends {
             let key = convert::key_with_bytes_twin(append.stream, append.stream_bytes)?;
             let entries = entries(append.entries, self.entry_bytes_max)?;
-            let producer = producer
-                .clone()
-                .map(|it| it.comparing(&entries, request.first_wins, self.backend.shards.format()));
+            let producer = producer.clone().map(|it| it.comparing(&entries, request.first_wins));
             appends.push(AddAll {
                 key,
                 last_id: append.last_id.map(convert::entry_id),

@@ -1,7 +1,7 @@
 //! Conversions between gRPC messages and the types of `streams`. Requests that are invalid whatever
 //! the stream's state is are refused here.
 
-use base::{EntryId, Format};
+use base::EntryId;
 use bytes::Bytes;
 use port_common::checks;
 use port_common::failure::CallFailure;
@@ -21,7 +21,6 @@ use super::limits::{APPEND_ROOM_BYTES, ITEMS_MAX};
 pub(super) fn append(
     request: v1::AppendRequest,
     entry_bytes_max: usize,
-    format: Format,
 ) -> Result<Command, CallFailure> {
     let key = key_with_text_twin(request.stream, request.stream_text)?;
     let id = match request.id {
@@ -38,7 +37,7 @@ pub(super) fn append(
     let producer = numbered(producer, request.answered)?;
     let producer = following(producer, request.follows)?;
     let producer =
-        producer.map(|it| it.comparing(std::slice::from_ref(&fields), request.first_wins, format));
+        producer.map(|it| it.comparing(std::slice::from_ref(&fields), request.first_wins));
     let last_id = request.last_id.map(entry_id);
     Ok(Command::Add(Add {
         key,

@@ -43,8 +43,7 @@ pub(super) async fn of_peers(
 }
 
 fn peer_message(peer: NodeId, figures: Figures, caller: Option<&Caller>) -> v1::PeerDiagnosis {
-    let (state_memory_bytes, state_memory_limit_bytes) =
-        figures.state_memory_bytes.unwrap_or_default();
+    let (state_memory_bytes, state_memory_limit_bytes) = figures.state_memory_bytes;
     v1::PeerDiagnosis {
         node_id: peer.0,
         ready: figures.is_ready,

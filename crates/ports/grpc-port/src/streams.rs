@@ -51,7 +51,7 @@ impl StreamsService {
         &self,
         request: v1::AppendRequest,
     ) -> Result<(ShardId, Command), CallFailure> {
-        let command = convert::append(request, self.entry_bytes_max, self.backend.shards.format())?;
+        let command = convert::append(request, self.entry_bytes_max)?;
         self.backend.permit.admit(Step::Write(&command))?;
         let shard = self.backend.shard_of(command.keys().next());
         Ok((shard, command))

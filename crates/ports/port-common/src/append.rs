@@ -1,6 +1,6 @@
 //! Appending entries that come as JSON.
 
-use base::{EntryId, Feature, Format};
+use base::EntryId;
 use bytes::Bytes;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
@@ -85,26 +85,18 @@ pub struct RequestName {
 pub const SINGLE_ID: Bytes = Bytes::from_static(b"0");
 
 impl RequestName {
-    fn with_id(&self, id: Bytes, entries: &[Texts], format: Format) -> Producer {
+    fn producer(&self, entries: &[Texts]) -> Producer {
         let producer = Producer {
             former_name: self.former_name.clone(),
-            ..Producer::new(self.name.clone(), id)
+            ..Producer::new(self.name.clone(), SINGLE_ID)
         };
-        producer.comparing(entries, self.first_wins, format)
+        producer.comparing(entries, self.first_wins)
     }
 
-    /// The producer of an atomic append. From format 18 on it has the request id of a single entry, so that a request
-    /// with another number of entries is noticed.
-    fn of_list(&self, entries: &[Texts], format: Format) -> Producer {
-        let own_id = Bytes::from_static(b"all");
-        if format.has(Feature::ComparedRequests) {
-            Producer {
-                former_id: Some(own_id[..].into()),
-                ..self.with_id(SINGLE_ID, entries, format)
-            }
-        } else {
-            self.with_id(own_id, entries, format)
-        }
+    /// The producer of an atomic append. It has the request id of a single entry, so that a request with another number of
+    /// entries is noticed. A stream may still remember the request under the id that earlier releases gave it.
+    fn of_list(&self, entries: &[Texts]) -> Producer {
+        Producer { former_id: Some(b"all"[..].into()), ..self.producer(entries) }
     }
 }
 
@@ -117,12 +109,11 @@ pub async fn run(
     producer: Option<RequestName>,
     last_id: Option<EntryId>,
 ) -> Result<Vec<EntryId>, CallFailure> {
-    let format = backend.shards.format();
     let key = key.clone();
     let command = match entries.len() {
         0 => return Ok(Vec::new()),
         1 => {
-            let producer = producer.map(|it| it.with_id(SINGLE_ID, &entries, format));
+            let producer = producer.map(|it| it.producer(&entries));
             Command::Add(Add {
                 key,
                 fields: entries.remove(0),
@@ -132,7 +123,7 @@ pub async fn run(
             })
         }
         _ => {
-            let producer = producer.map(|it| it.of_list(&entries, format));
+            let producer = producer.map(|it| it.of_list(&entries));
             Command::AddAll(AddAll { key, last_id, producer, entries })
         }
     };

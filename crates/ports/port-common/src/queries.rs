@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use shard_api::ReplyKind;
 use streams::Texts;
@@ -53,23 +53,15 @@ impl Backend {
         }
     }
 
-    /// Whether the cluster's format allows [`Backend::forecast`].
-    pub fn has_forecasts(&self) -> bool {
-        self.shards.format().has(Feature::Forecasts)
-    }
-
-    /// What a change of limits would remove from a stream; `None` if the cluster has no forecasts yet.
+    /// What a change of limits would remove from a stream.
     pub async fn forecast(
         &self,
         key: &Bytes,
         assumption: Assumption,
-    ) -> Result<Option<Forecast>, CallFailure> {
-        if !self.has_forecasts() {
-            return Ok(None);
-        }
+    ) -> Result<Forecast, CallFailure> {
         match self.read(Query::Forecast { key: key.clone(), assumption: assumption.into() }).await?
         {
-            Reply::Forecast(forecast) => Ok(Some(*forecast)),
+            Reply::Forecast(forecast) => Ok(*forecast),
             _ => Err(CallFailure::unexpected_reply("a forecast")),
         }
     }

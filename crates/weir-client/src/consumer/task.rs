@@ -316,22 +316,14 @@ impl Task {
 
     fn queue_save(&mut self, save: Save) {
         let bytes = save.value.len();
-        let error = match self.saved_bytes_max {
-            0 => Error::Refused(Detail::because(
-                "FORMAT_TOO_OLD",
-                "saving needs format 18: upgrade all nodes, then run `weir upgrade finish`",
-            )),
-            max if bytes > max => Error::Invalid(Detail::new(format!(
-                "the value has {bytes} bytes, and a job can save at most {max}"
-            ))),
-            _ => {
-                let counted = self.held.count_save(&save);
-                return self.unanswered.extend(
-                    counted.map(|(token, number)| Settlement::of_save(save, token, number)),
-                );
-            }
-        };
-        drop(save.answer.send(Err(error)));
+        let max = self.saved_bytes_max;
+        if bytes > max {
+            let message = format!("the value has {bytes} bytes, and a job can save at most {max}");
+            return drop(save.answer.send(Err(Error::Invalid(Detail::new(message)))));
+        }
+        let counted = self.held.count_save(&save);
+        self.unanswered
+            .extend(counted.map(|(token, number)| Settlement::of_save(save, token, number)));
     }
 
     fn send_saves(&mut self, saves: Vec<Save>, call: &mut Call) {

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{replace, take};
-use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -17,9 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use super::handling::failure;
 use crate::delivery::Receipt;
 use crate::warning::warn;
-use crate::{
-    Delivery, Entry, EntryId, Lost, LostBecause, Settled, Settling, Verdict, limits, random,
-};
+use crate::{Delivery, Entry, EntryId, Lost, LostBecause, Settled, Settling, Verdict, limits};
 
 /// Dropping it gives up the handlers that still run.
 #[derive(Default)]
@@ -173,13 +170,6 @@ impl Runs {
     }
 
     fn settle(&mut self, mut run: Run, verdict: Verdict) {
-        let verdict = match (verdict, run.own_delay()) {
-            (Verdict::Retry, Some(delay)) => Verdict::RetryAfter(delay),
-            (Verdict::RetryBecause { reason, delay }, own) => {
-                Verdict::RetryBecause { reason, delay: delay.or(own) }
-            }
-            (verdict, _) => verdict,
-        };
         let success = verdict.is_success().then(|| verdict.clone());
         let settling = run.receipt.settle(verdict);
         if let Some(verdict) = success {
@@ -204,15 +194,6 @@ impl Drop for Runs {
 impl Run {
     fn repeats(&self, earlier_deliveries: u64) -> bool {
         self.deliveries > 1 && self.deliveries >= earlier_deliveries
-    }
-
-    /// The delay of a retry in a group without a backoff. From format 18 on, the cluster chooses it.
-    fn own_delay(&self) -> Option<Duration> {
-        let rules = self.receipt.retry_rules.filter(|rules| !rules.has_backoff)?;
-        let doublings = self.deliveries.saturating_sub(1).min(20);
-        let delay = (limits::RETRY_DELAY_FIRST * (1 << doublings)).min(limits::RETRY_DELAY_MAX);
-        let share = random::number() as f64 / u64::MAX as f64;
-        Some(delay + (delay * rules.jitter_percent / 100).mul_f64(share))
     }
 
     /// Whether no handler has got the entry, or the group is known to allow a second one.

@@ -25,7 +25,7 @@ pub(crate) struct Release {
 
 /// All releases, the oldest first. From the seventh on, the time is right after the last write, since numbered request ids
 /// expire after ten minutes.
-pub(crate) const RELEASES: [Release; 9] = [
+pub(crate) const RELEASES: [Release; 10] = [
     Release { commit: "0deac5c", stored_at_seconds: 1_797_899_400 },
     Release { commit: "f68b2b6", stored_at_seconds: 1_798_361_400 },
     Release { commit: "6af96ef", stored_at_seconds: 1_798_550_400 },
@@ -35,6 +35,7 @@ pub(crate) const RELEASES: [Release; 9] = [
     Release { commit: "e4b3211", stored_at_seconds: 1_798_894_300 },
     Release { commit: "c6baad6", stored_at_seconds: 1_799_040_725 },
     Release { commit: "7246cda", stored_at_seconds: 1_799_170_807 },
+    Release { commit: "8090c26", stored_at_seconds: 1_799_569_523 },
 ];
 
 /// The only release whose program forms a cluster with this one.

@@ -116,7 +116,7 @@ class Consumer:
                 call.note(response)
                 self._state.follow_leader(self._session.nodes, node, response)
                 if response.deliveries:
-                    self._state.accept(self._plan.runs_of(response, self._queue_save), can_save=response.saved_bytes_max > 0)
+                    self._state.accept(self._plan.runs_of(response, self._queue_save))
                     self._notify()
                 if response.revoked_tokens:
                     self._state.revoke(response.revoked_tokens)

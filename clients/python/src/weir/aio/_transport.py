@@ -48,9 +48,7 @@ class Transport:
 
     async def call(self, call: Call) -> Any:  # noqa: ANN401
         session = self.session
-        # A node of the previous release takes batches of reads, but none of writes.
-        may_share_read = call.may_share and not self._nodes.may_lack_format_for(call)
-        if isinstance(call.request, SmallRead) and may_share_read and (response := await session.shared_reads.read_async(call.request)) is not None:
+        if isinstance(call.request, SmallRead) and call.may_share and (response := await session.shared_reads.read_async(call.request)) is not None:
             return response
         if isinstance(call.request, SmallWrite) and call.may_share:
             return await session.shared_writes.write(call, call.request)

@@ -1,7 +1,5 @@
 //! The kinds of problems, with their names in the gRPC API, in JSON and in metrics.
 
-use base::{Feature, Format};
-
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal,)*) => {
         /// The kinds of problems. Causes come before their effects.
@@ -132,16 +130,4 @@ kinds! {
     RequestIdsDropped = "request_ids_dropped",
     /// A client has lately sent a command or a script, or selected a database, that only Redis has.
     Unsupported = "unsupported",
-}
-
-impl ProblemKind {
-    /// Whether a node may tell its peers of such a problem. An older one would show the names in it to every user.
-    pub fn is_for_peers(&self, format: Format) -> bool {
-        match self {
-            Self::CancelledKeepsKey | Self::TenantSnoozed | Self::LookAheadStopped => {
-                format.has(Feature::RulesV18)
-            }
-            _ => true,
-        }
-    }
 }

@@ -144,14 +144,4 @@ impl Groups {
         }
         Err(ProposeError::NeedsFormat { needed: needed.since(), used })
     }
-
-    /// [`Groups::check_format`] with an error for operators.
-    pub(crate) fn require_format(&self, needed: Feature) -> Result<(), AdminError> {
-        self.check_format(needed).map_err(|error| match error {
-            ProposeError::NeedsFormat { .. } => AdminError::Refused(format!(
-                "{error}: upgrade all nodes, then run `weir upgrade finish`"
-            )),
-            error => AdminError::refused(error),
-        })
-    }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base::{Feature, NodeId, ShardId};
+use base::{NodeId, ShardId};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use replication::group::snapshot_receive::IncomingSnapshots;
@@ -64,7 +64,6 @@ impl Vacuum {
     /// Asks all nodes how far they are, and starts the next one if all others wait or are done.
     pub(crate) async fn step(&self, id: VacuumId) -> Result<Vec<NodeVacuum>, AdminError> {
         let groups = &self.stages.groups;
-        groups.require_format(Feature::Erasure)?;
         // Without a majority, the members that this node knows tell which nodes are away.
         let current = groups.current_meta().await;
         let known = groups.meta().ok_or_else(|| AdminError::unknown(Unavailable::NoMetaGroup))?;

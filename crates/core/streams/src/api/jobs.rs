@@ -188,7 +188,7 @@ pub struct JobStates {
     pub states: Vec<JobState>,
     /// Whether the group has KEEPOUTCOMES. Without that, a job that ends becomes unknown.
     pub keeps_outcomes: bool,
-    /// One for each state. There are none before format 18, and none in the reply to a cancellation.
+    /// One for each state. There are none in the reply to a cancellation.
     pub progress: Vec<Progress>,
 }
 

@@ -67,7 +67,7 @@ impl Policy {
 
     /// Whether retention and idle time keep the unfinished jobs of a group with this policy. A group without a policy
     /// is treated as one with the default policy.
-    pub fn protects(policy: Option<&Self>, rules: Rules) -> bool {
+    pub(crate) fn protects(policy: Option<&Self>, rules: Rules) -> bool {
         if rules.has(Behaviour::EveryGroupProtects) {
             policy.is_none_or(|it| !it.no_protect)
         } else {
@@ -158,12 +158,6 @@ pub struct RedriveOptions {
     pub add_missing: bool,
     /// AFRESH: the jobs don't get their saved values back.
     pub afresh: bool,
-}
-
-impl RedriveOptions {
-    pub(crate) fn feature(self) -> Feature {
-        if self.afresh { Feature::SavedValues } else { Feature::Released }
-    }
 }
 
 /// The result of a [`RedriveRange`].

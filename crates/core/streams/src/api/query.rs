@@ -153,7 +153,7 @@ pub enum After {
 }
 
 impl Query {
-    /// The query for one job. Only a request id or a `seen` version needs format 18.
+    /// The query for one job.
     pub fn for_job(key: Bytes, group: Bytes, job: JobName, seen: Option<u64>) -> Self {
         match (job, seen) {
             (JobName::Id(id), None) => Self::Jobs { key, group, ids: vec![id] },

@@ -22,6 +22,7 @@ pub enum Rules {
     V16,
     V17,
     V18,
+    V19,
 }
 
 /// Something that `apply` does differently from some version of the rules on.
@@ -267,7 +268,7 @@ impl Behaviour {
 
 impl Rules {
     /// All versions, in the order of the numbers by which they are encoded.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::V1,
         Self::V10,
         Self::V11,
@@ -278,6 +279,7 @@ impl Rules {
         Self::V16,
         Self::V17,
         Self::V18,
+        Self::V19,
     ];
 
     /// The rules of [`Format::NEWEST`].
@@ -306,6 +308,7 @@ impl Rules {
             Self::V16 => Feature::RulesV16,
             Self::V17 => Feature::RulesV17,
             Self::V18 => Feature::RulesV18,
+            Self::V19 => Feature::RulesV19,
         }
     }
 
@@ -323,6 +326,7 @@ impl Rules {
             Self::V16 => "bounded",
             Self::V17 => "accountable",
             Self::V18 => "protective",
+            Self::V19 => "exact",
         })
     }
 }

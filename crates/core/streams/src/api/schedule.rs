@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -176,10 +176,6 @@ impl Naming {
             | Self::Debouncing { name, .. }
             | Self::Request(name) => Some(name),
         }
-    }
-
-    pub(crate) fn feature(&self) -> Feature {
-        if let Self::Debouncing { .. } = self { Feature::LongestWaits } else { Feature::Released }
     }
 }
 

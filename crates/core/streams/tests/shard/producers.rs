@@ -1,6 +1,6 @@
 //! Which requests of a producer count as the same: by their entries, and by what an earlier format has called them.
 
-use base::{EntryId, Format};
+use base::EntryId;
 use streams::command::{Add, AddAll, Command, Producer, Stamp};
 use streams::error::Refusal;
 use streams::query::Query;
@@ -31,21 +31,18 @@ fn a_request_that_is_remembered_under_a_former_name_is_not_added_again() {
 
 #[test]
 fn a_request_id_with_other_fields_is_refused_if_both_requests_have_a_hash() {
-    let add = |value: &str, format| {
+    let add = |value: &str, has_hash: bool| {
         let fields = Texts::of(["f", value]);
-        let producer = Producer::new("p".into(), "1".into()).comparing(
-            std::slice::from_ref(&fields),
-            false,
-            format,
-        );
+        let content = has_hash.then(|| streams::ContentHash::of([&fields]));
+        let producer = Producer { content, ..Producer::new("p".into(), "1".into()) };
         Command::Add(Add { key: "s".into(), fields, producer: Some(producer), ..Add::default() })
     };
     let first_id = EntryId::new(NOW.now_ms, 0);
     let refused = Reply::Refused(Refusal::RequestIdReused { first_id, entries_count: 1 });
     for (first, second, expected) in [
-        (Format::NEWEST, Format::NEWEST, refused),
-        (Format::FIRST, Format::NEWEST, Reply::Added(first_id)),
-        (Format::NEWEST, Format::FIRST, Reply::Added(first_id)),
+        (true, true, refused),
+        (false, true, Reply::Added(first_id)),
+        (true, false, Reply::Added(first_id)),
     ] {
         let mut shard = Stored::default();
         shard.apply(NOW, &add("placed", first));

@@ -16,7 +16,7 @@ use crate::script::{self, Request, Words};
 use crate::stored::Stored;
 
 /// The digests of the short and of the long form. They are never updated.
-const DIGESTS: [(Rules, u64, u64); 8] = [
+const DIGESTS: [(Rules, u64, u64); 9] = [
     (Rules::V1, 0xbfbf_a47c_9562_9b51, 0x9a33_935f_3d02_5e7f),
     (Rules::V11, 0x4e7f_2409_6273_d173, 0x4fec_0f58_7b1c_5471),
     (Rules::V12, 0x3382_577e_9dcc_9f90, 0x2e54_57f2_e829_2940),
@@ -25,6 +25,7 @@ const DIGESTS: [(Rules, u64, u64); 8] = [
     (Rules::V15, 0x0ff2_591e_f818_30e8, 0x2388_bb65_a8bf_955e),
     (Rules::V16, 0x6ece_80b5_0607_31f8, 0xa22f_f214_aeb6_8f98),
     (Rules::V17, 0x9e17_0fa2_8290_17f7, 0x6c7b_b2b2_cc59_4459),
+    (Rules::V18, 0x01c6_e181_787d_3ee4, 0x8090_2360_4d42_7723),
 ];
 
 /// Requests with their weights. `G` stands for a group, `ID` and `TOKEN` for a recent delivery of it, and
@@ -64,6 +65,22 @@ const JOB_REQUESTS: &[(usize, &str)] = &[
     (
         3,
         "xgroup setpolicy s G |ackwait_20 deadletter_{s}d |orderby_k|priorityby_k keepoutcomes_200",
+    ),
+];
+
+/// Further requests, for the rules that have saved values, erasures and jobs that end by themselves.
+const LATER_JOB_REQUESTS: &[(usize, &str)] = &[
+    (3, "settle s G ID TOKEN save_v"),
+    (1, "xsave s G ann|bob ID w"),
+    (1, "freekeys s G 0"),
+    (1, "erase s entries|results ID"),
+    (2, "xschedule s in 5 idmp_p_1|idmp_p_2|name_n_replace|name_n_maxwait_9 k a|b"),
+    (2, "xcancel|xjob s G idmp p 1|2"),
+    (1, "xadd s * k \"\"|null"),
+    (
+        3,
+        "xgroup setpolicy s G ackwait_20 maxdeliver_2 deadletter_{s}d|deadletter_{s}e \
+         keepoutcomes_200_startwithin_30|orderby_k_keepoutcomes_200_newestwins|fairby_k",
     ),
 ];
 
@@ -142,9 +159,11 @@ impl Run<'_> {
             5 => self.save(),
             _ => {
                 let of_jobs = JOB_REQUESTS.iter().filter(|_| self.rules >= Rules::V17);
+                let later = LATER_JOB_REQUESTS.iter().filter(|_| self.rules >= Rules::V18);
                 let patterns = REQUESTS
                     .iter()
                     .chain(of_jobs)
+                    .chain(later)
                     .flat_map(|(weight, it)| std::iter::repeat_n(*it, *weight));
                 self.request(
                     self.pick([0, self.pick(0..self.delivered.len())]),

@@ -1,6 +1,6 @@
 //! Blanking removes the fields of deleted entries, and changes nothing that anybody can see.
 
-use base::{Entropy, Feature, SeededEntropy};
+use base::{Entropy, SeededEntropy};
 use bytes::Bytes;
 use streams::command::{Command, KeyCommand, ShardCommand, Stamp};
 use streams::id::{BlockKey, StreamNumber};
@@ -132,18 +132,14 @@ fn a_replica_takes_no_block_that_is_blanked_beyond_the_deletions_of_its_checkpoi
 }
 
 #[test]
-fn a_copy_has_no_deleted_fields_and_its_backup_waits_for_the_format() {
+fn a_copy_has_no_deleted_fields() {
     for deleted in [2, 5] {
         let mut shard = stream_of(5);
         for line in [&format!("xdel s {deleted}"), "copy s t", "del s"] {
             run(&mut shard, line);
         }
-        let [piece] = shard.export().try_into().unwrap();
+        assert_eq!(shard.export().len(), 1);
         assert_eq!(stored_values(&shard), Vec::from_iter((1..=5).filter(|id| *id != deleted)));
-        assert_eq!(
-            Command::Key(KeyCommand::Restore { attempt: 1, piece }).feature(),
-            Feature::Erasure
-        );
     }
 }
 

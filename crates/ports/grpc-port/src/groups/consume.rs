@@ -6,7 +6,7 @@
 
 use std::mem::take;
 
-use base::{Feature, slot_of};
+use base::slot_of;
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{FutureExt, StreamExt, TryStreamExt};
@@ -256,13 +256,11 @@ impl Consume {
             watch.add(deliveries.iter().filter_map(|delivery| parse_token(&delivery.token)));
         }
         self.credit_bytes = self.credit_bytes.saturating_sub_unsigned(bytes as u64);
-        let can_save = self.group.backend.shards.format().has(Feature::SavedValues);
-        let saved_bytes_max = if can_save { SAVED_BYTES_MAX as u32 } else { 0 };
         v1::ConsumeResponse {
             deliveries,
             ack_wait_ms,
             retry_rules,
-            saved_bytes_max,
+            saved_bytes_max: SAVED_BYTES_MAX as u32,
             ..Default::default()
         }
     }

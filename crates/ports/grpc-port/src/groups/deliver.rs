@@ -49,14 +49,13 @@ impl Client {
     ) -> Fetching {
         let message_bytes_max = self.message_bytes_max;
         let bytes = bytes.min(message_bytes_max as u64 / DELIVERY_GROWTH_MAX);
-        let format = call.backend.shards.format();
         let fetching = call.fetch(self.recipient.clone(), entries, bytes, until);
         Box::pin(async move {
             let Deliveries { entries, ack_wait_ms, policy, .. } = fetching.await?;
             let response = v1::FetchResponse {
                 deliveries: entries.into_iter().filter_map(messages::delivery).collect(),
                 ack_wait_ms: ack_wait_ms.unwrap_or(0),
-                retry_rules: policy.as_deref().map(|policy| retry_rules(policy, format)),
+                retry_rules: policy.as_deref().map(retry_rules),
             };
             checked(response, message_bytes_max)
         })

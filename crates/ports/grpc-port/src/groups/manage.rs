@@ -43,7 +43,7 @@ pub(super) async fn update(
     request: v1::UpdateGroupRequest,
 ) -> Result<v1::UpdateGroupResponse, CallFailure> {
     let command = match request.change {
-        Some(Change::Policy(stated)) => updating(&call, policy::stated(&stated)?).await?,
+        Some(Change::Policy(stated)) => updating(&call, policy::stated(&stated)?)?,
         Some(Change::Patch(listed)) if listed.options.is_empty() => {
             return Err(CallFailure::invalid("NO_CHANGE", "`options` names no option"));
         }
@@ -55,25 +55,12 @@ pub(super) async fn update(
     Ok(v1::UpdateGroupResponse {})
 }
 
-/// Builds the command that updates a group's policy. It replaces the whole policy if the patch covers every
-/// option, or if the cluster's format is too old for the patch and replacing has the same result. Otherwise the
-/// command applies the patch.
-async fn updating(call: &GroupCall, patch: PolicyPatch) -> Result<Command, CallFailure> {
-    if patch.keeps_nothing() || !may_keep_options(call, &patch).await? {
+/// Builds the command that updates a group's policy. A patch that covers every option replaces the whole policy.
+fn updating(call: &GroupCall, patch: PolicyPatch) -> Result<Command, CallFailure> {
+    if patch.keeps_nothing() {
         return call.policy_command(Some(patch.values().clone()));
     }
     Ok(call.patch_command(patch))
-}
-
-/// Whether to propose the patch instead of a whole policy: true if the format allows the patch, or if the
-/// group has options that the patch keeps. Another node may have set such options before this node learns of
-/// the new format. The patch is then refused, whereas a whole policy would remove them.
-async fn may_keep_options(call: &GroupCall, patch: &PolicyPatch) -> Result<bool, CallFailure> {
-    if call.backend.shards.format().has(patch.feature()) {
-        return Ok(true);
-    }
-    let present = call.backend.policy(&call.key, &call.group).await?.unwrap_or_default();
-    Ok(patch.applied_to(&present) != *patch.values())
 }
 
 pub(super) async fn seek(

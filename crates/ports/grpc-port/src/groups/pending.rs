@@ -1,6 +1,6 @@
 //! `ListPending` and `Requeue`: a group's pending entries.
 
-use base::{EntryId, Feature};
+use base::EntryId;
 use bytes::Bytes;
 use port_common::checks::at_most;
 use port_common::failure::CallFailure;
@@ -66,8 +66,7 @@ pub(super) async fn requeue(
     let GroupCall { backend, key, group, deadline } = call;
     at_most("the number of ids", request.ids.len() as u64, ITEMS_MAX.into())?;
     let ids = request.ids.into_iter().map(convert::entry_id).collect();
-    let cancelled = request.cancelled.filter(|_| backend.shards.format().has(Feature::FreedKeys));
-    let freeing = cancelled.map(|it| SettlementCommand::FreeKeys {
+    let freeing = request.cancelled.map(|it| SettlementCommand::FreeKeys {
         key: key.clone(),
         group: group.clone(),
         consumer: it.consumer,

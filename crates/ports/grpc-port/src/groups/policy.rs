@@ -1,6 +1,6 @@
 //! Conversions between the message `Policy` and the options of a policy. `port_common` checks them.
 
-use base::{Feature, Format};
+use base::Feature;
 use port_common::failure::CallFailure;
 use port_common::group::create::ACK_WAIT_MS_DEFAULT;
 use streams::limits::RESULT_BYTES_MAX;
@@ -114,9 +114,9 @@ fn value(policy: &v1::Policy, option: PolicyOption) -> Result<Option<Value>, Cal
     }))
 }
 
-pub(super) fn retry_rules(policy: &Policy, format: Format) -> v1::RetryRules {
+pub(super) fn retry_rules(policy: &Policy) -> v1::RetryRules {
     v1::RetryRules {
-        has_backoff: !policy.backoff_ms.is_empty() || format.has(Feature::RulesV18),
+        has_backoff: true,
         deliveries_max: small(policy.deliveries_max),
         jitter_percent: small(policy.jitter_percent),
         is_ordered: policy.keeps_order(),

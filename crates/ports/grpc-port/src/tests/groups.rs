@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use base::{EntryId, Format};
+use base::EntryId;
 use futures::{StreamExt, stream};
 use streams::command::{Command, GroupCommand, GroupStart, SettlementCommand};
 use streams::delivery::{Action, Fetched, Token};
@@ -45,13 +45,7 @@ async fn with_idle_group() -> TestServer {
 
 #[tokio::test]
 async fn entries_fetched_for_a_cancelled_call_are_released() {
-    assert_cancelled_fetch_settles_with(Action::RELEASE, Format::OLDEST).await;
-    assert_cancelled_fetch_settles_with(Action::Unsent, Format::NEWEST).await;
-}
-
-async fn assert_cancelled_fetch_settles_with(action: Action, format: Format) {
     let server = TestServer::start().await;
-    server.shards.update_status(|status| status.format = format);
     let groups = GroupsService::new(server.handle.clone(), server.stopping.clone());
     let token = Token { id: EntryId::new(1, 2), number: 3 };
     let entry = Entry { id: token.id, fields: Some(streams::Texts::of(["n", "v"])) };
@@ -69,7 +63,7 @@ async fn assert_cancelled_fetch_settles_with(action: Action, format: Format) {
     else {
         panic!()
     };
-    assert_eq!(settlements, [(token, action)]);
+    assert_eq!(settlements, [(token, Action::Unsent)]);
 }
 
 #[tokio::test]

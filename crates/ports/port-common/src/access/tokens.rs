@@ -38,8 +38,8 @@ struct Claims {
     issuer: String,
     /// Tells the issuer from a later user of the same name.
     issuer_created: u64,
-    /// A keyed hash of the password with which the issuer had logged in. The token ends with that password. Tokens from
-    /// nodes of 0.8.0 lack it.
+    /// A keyed hash of the password with which the issuer had logged in. The token ends with that password. `None` until the
+    /// token is signed.
     issued_with: Option<String>,
     #[serde(rename = "sub")]
     subject: String,
@@ -143,7 +143,7 @@ impl AccessToken {
 
     /// Whether the issuer still has the password with which it has issued the token.
     fn has_password(&self, access: &Access, issuer: &Login) -> bool {
-        self.claims.issued_with.as_ref().is_none_or(|issued_with| {
+        self.claims.issued_with.as_ref().is_some_and(|issued_with| {
             let user = access.with_passwords(issuer);
             user.login_hashes().any(|it| keyed_hash(it, &self.signed_by.0) == *issued_with)
         })

@@ -1,15 +1,10 @@
 //! Declaring a group: creating it, or setting some of its options. It writes only what differs.
 //!
 //! A declaration never lowers the age at which a stream loses entries: other programs may rely on that history.
-//!
-//! *Invariant before format 18:* if one worker gives a stream a retention while another one creates a group, that group gets
-//! PROTECT or the retention is taken back. Each looks for the other's change after it has made its own.
 
 use std::time::Duration;
 
-use base::Feature;
 use bytes::Bytes;
-use streams::Rules;
 use streams::command::{Command, GroupStart, StreamCommand};
 use streams::policy::{Policy, PolicyOption, PolicyPatch, Retention, Value};
 
@@ -17,7 +12,6 @@ use super::call::GroupCall;
 use super::create::ACK_WAIT_MS_DEFAULT;
 use crate::backend::{Answer, Backend};
 use crate::failure::{CallFailure, Code, if_found, name_shown};
-use crate::limits::ITEMS_MAX;
 use crate::policy::{difference, value_text};
 use crate::rights::Operation;
 
@@ -38,8 +32,7 @@ pub struct Declared {
 
 /// A new group gets a dead-letter stream by default. If that is refused for one of these reasons, the
 /// group is created without one.
-const NO_DEAD_LETTER_STREAM: [&str; 3] =
-    ["FORMAT_TOO_OLD", "NO_PERMISSION", "DEAD_LETTER_ELSEWHERE"];
+const NO_DEAD_LETTER_STREAM: [&str; 2] = ["NO_PERMISSION", "DEAD_LETTER_ELSEWHERE"];
 
 const REJECTED_STAY: &str = "the group has no dead-letter stream, so rejected entries stay pending";
 
@@ -52,16 +45,10 @@ impl GroupCall {
 
         if keep_finished_ms.is_some_and(|ms| ms > 0) {
             patch = protecting(&patch)?;
-            match self.check_other_groups().await? {
-                Some(refusal) if new_age_ms.is_some() => return Err(refusal),
-                Some(refusal) => warnings.push(refusal.message().to_owned()),
-                None => {}
-            }
         }
 
         let status = if_found(self.status().await)?;
-        let is_new =
-            status.is_none() && self.create_new(&patch, start, retention, &mut warnings).await?;
+        let is_new = status.is_none() && self.create_new(&patch, start, &mut warnings).await?;
         if !is_new {
             let present = match status {
                 Some(status) => status.policy,
@@ -70,17 +57,10 @@ impl GroupCall {
             };
             let policy = self.adapt(present.clone(), &patch).await?;
             warnings.extend(changes(&present.unwrap_or_default(), &policy));
-            warnings.extend(risks(
-                &policy,
-                &patch,
-                retention,
-                Rules::of(self.backend.shards.format()),
-            ));
+            warnings.extend(risks(&policy, &patch, retention));
         }
         if let Some(new_age_ms) = new_age_ms {
-            self.change_age(retention.age_ms.unwrap_or(0), new_age_ms)
-                .await
-                .map_err(CallFailure::after_changes)?;
+            self.set_age(new_age_ms).await.map_err(CallFailure::after_changes)?;
             if !is_new || retention.age_ms.is_some() {
                 warnings.push(format!(
                     "changed the stream's age limit from {} to {}",
@@ -146,49 +126,14 @@ impl GroupCall {
         }
     }
 
-    async fn change_age(&self, old_ms: u64, new_ms: u64) -> Result<(), CallFailure> {
-        let set = |age_ms| {
-            let changes = Retention { age_ms: Some(age_ms), ..Retention::default() };
-            let key = self.key.clone();
-            let command = Command::Stream(StreamCommand::Configure {
-                key,
-                retention: Some(changes),
-                duration_ms: None,
-                ids_max: None,
-            });
-            self.write_as(Operation::SetRetention, command)
-        };
-        set(new_ms).await?;
-        if new_ms > 0
-            && let Some(refusal) = self.check_other_groups().await?
-        {
-            set(old_ms).await?;
-            return Err(refusal);
-        }
-        Ok(())
-    }
-
-    /// Before format 18, looks for another group of the stream that lacks PROTECT. If there is one, returns a refusal
-    /// that names it.
-    async fn check_other_groups(&self) -> Result<Option<CallFailure>, CallFailure> {
-        let mut next = (!self.backend.shards.format().has(Feature::NoProtect)).then(Bytes::new);
-        while let Some(from) = next {
-            let page = self.backend.groups(&self.key, from, ITEMS_MAX.into()).await;
-            let Some(page) = if_found(page)? else { break };
-            let mut others = page.items.iter().filter(|it| it.info.name != self.group);
-            if let Some(other) = others.find(|it| !it.policy.as_ref().is_some_and(|it| it.protect))
-            {
-                let name = name_shown(&other.info.name);
-                let message = format!(
-                    "the group {name:?} lacks `protect`, so the stream's retention would remove \
-                     entries that it has not finished; set that option first"
-                );
-                let code = Code::FailedPrecondition;
-                return Ok(Some(CallFailure::refused(code, "GROUP_NOT_PROTECTED", message)));
-            }
-            next = page.next;
-        }
-        Ok(None)
+    async fn set_age(&self, age_ms: u64) -> Answer {
+        let command = Command::Stream(StreamCommand::Configure {
+            key: self.key.clone(),
+            retention: Some(Retention { age_ms: Some(age_ms), ..Retention::default() }),
+            duration_ms: None,
+            ids_max: None,
+        });
+        self.write_as(Operation::SetRetention, command).await
     }
 
     /// Returns false if another worker has created the group meanwhile.
@@ -196,30 +141,9 @@ impl GroupCall {
         &self,
         patch: &PolicyPatch,
         start: GroupStart,
-        retention: Retention,
         warnings: &mut Vec<String>,
     ) -> Result<bool, CallFailure> {
-        let needs_protect = !self.backend.shards.format().has(Feature::NoProtect);
-        let base = Policy { protect: needs_protect && retention.is_set(), ..first_policy() };
-        let needed = patched(&self.key, &base, patch);
-        let is_new = self.ensure_with_dead_letters(needed, patch, start, warnings).await?;
-        if is_new
-            && needs_protect
-            && !patch.names(PolicyOption::Protect)
-            && self.retention().await? != retention
-        {
-            self.adapt(self.status().await?.policy, &protecting(patch)?).await?;
-        }
-        Ok(is_new)
-    }
-
-    async fn ensure_with_dead_letters(
-        &self,
-        needed: Policy,
-        patch: &PolicyPatch,
-        start: GroupStart,
-        warnings: &mut Vec<String>,
-    ) -> Result<bool, CallFailure> {
+        let needed = patched(&self.key, &first_policy(), patch);
         if needed.dead_letter_stream.is_some() || patch.names(PolicyOption::DeadLetter) {
             return self.ensure(needed, start).await;
         }
@@ -289,14 +213,13 @@ fn changes(before: &Policy, after: &Policy) -> impl Iterator<Item = String> {
 
 /// Warnings about the options that an existing group lacks and a new group would have. An option that the
 /// patch names gets no warning.
-fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention, rules: Rules) -> Vec<String> {
+fn risks(policy: &Policy, patch: &PolicyPatch, retention: Retention) -> Vec<String> {
     let lacks = |option| policy.get(option).is_none() && !patch.names(option);
     let mut warnings = Vec::new();
     if lacks(PolicyOption::DeadLetter) {
         warnings.push(REJECTED_STAY.to_owned());
     }
-    if lacks(PolicyOption::Protect) && retention.is_set() && !Policy::protects(Some(policy), rules)
-    {
+    if lacks(PolicyOption::Protect) && retention.is_set() && policy.no_protect {
         warnings.push(
             "the group lacks `protect`, so the stream's retention may remove unfinished entries"
                 .into(),

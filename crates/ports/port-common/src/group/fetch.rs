@@ -8,8 +8,8 @@ use std::mem::take;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use base::ShardId;
 use base::planted::{Bug, is_planted};
-use base::{Feature, ShardId};
 use bytes::Bytes;
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -246,10 +246,8 @@ impl GroupCall {
         if entries.is_empty() {
             return;
         }
-        let knows_unsent = self.backend.shards.format().has(Feature::SelfEndingJobs);
-        let action = if knows_unsent { Action::Unsent } else { Action::RELEASE };
         let release =
-            |it: &Fetched<Entry>| (Token { id: it.entry.id, number: it.number }, action.clone());
+            |it: &Fetched<Entry>| (Token { id: it.entry.id, number: it.number }, Action::Unsent);
         let call = Self { deadline: None, ..self.clone() };
         drop(call.settle(entries.iter().map(release).collect()).await);
     }

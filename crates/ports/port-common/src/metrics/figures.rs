@@ -41,9 +41,8 @@ pub struct Figures {
     pub store_bytes: u64,
     pub archive_bytes: u64,
     pub resident_bytes: u64,
-    /// What the shards hold and may hold. A node of the previous release omits it until it has learnt the format.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub state_memory_bytes: Option<(u64, u64)>,
+    /// What the shards hold and may hold.
+    pub state_memory_bytes: (u64, u64),
     /// When the certificate expires, in seconds since 1970; 0 without certificates.
     pub certificate_expiry_s: u64,
     /// The number of appends through this node since its start. `append_latency` counts appends by
@@ -99,7 +98,7 @@ impl Figures {
             !it.connected
                 || status.health.link_fault(status.node, it.node) == Some(LinkFault::Stalled)
         };
-        let problems = diagnosis.problems.iter().filter(|it| it.kind.is_for_peers(status.format));
+        let problems = diagnosis.problems.iter();
         let caught_up = status.shards.iter().filter(|it| it.is_caught_up());
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -113,10 +112,10 @@ impl Figures {
             store_bytes: disk.store_bytes,
             archive_bytes: status.archive.bytes_on_disk,
             resident_bytes: resident_bytes(),
-            state_memory_bytes: Some((
+            state_memory_bytes: (
                 diagnosis.resources.state_memory_bytes,
                 diagnosis.resources.state_memory_limit_bytes,
-            )),
+            ),
             certificate_expiry_s: CERTIFICATE_EXPIRY.load(Ordering::Relaxed),
             appends: APPENDS.load(Ordering::Relaxed),
             append_latency: APPEND_LATENCY.read().0.into(),
@@ -153,11 +152,7 @@ impl Figures {
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut figures: Self = serde_json::from_slice(bytes).ok()?;
-        // A node of the previous release sends mere text until it has learnt the format. That would show its keys to
-        // every user.
-        figures.problems.retain(|it| it.typed_cause.is_some());
-        Some(figures)
+        serde_json::from_slice(bytes).ok()
     }
 }
 

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
-use base::{EntryId, Feature, Format};
+use base::EntryId;
 use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
 use port_common::backend::Backend;
@@ -42,7 +42,6 @@ pub(super) async fn run(
 
     let body = request.site.receive(body).await?;
     let entries = Entries::of_json(&body.bytes, request.site.settings.entry_bytes_max)?;
-    let format = backend.shards.format();
     let first_wins = params.flag("first_wins")?;
     let caller = &request.client.caller;
     let count = entries.all.len();
@@ -62,9 +61,8 @@ pub(super) async fn run(
     }
     let Entries { all, is_list } = entries;
     let last_id = expected_id(&backend, &key, &allowed_ids).await?;
-    let producer = with_count
-        .zip(idempotency_key)
-        .map(|(with_count, it)| producer(format, user, it, with_count));
+    let producer =
+        with_count.zip(idempotency_key).map(|(with_count, it)| producer(user, it, with_count));
     let ids = match append::run(&backend, &key, all, producer, last_id).await {
         Err(failure) if is_list && failure.outcome() != Outcome::None => {
             return Ok(unknown_list(failure, count));
@@ -165,27 +163,19 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<&[u8]>, CallFailure> {
 pub(super) fn job_request(user: &[u8], idempotency_key: &[u8]) -> JobRequest {
     let with_count = producer_with_count(user, idempotency_key, 1);
     let scheduled_name = with_count.name.clone();
-    let producer = producer(Format::NEWEST, user, idempotency_key, with_count).name;
+    let producer = producer(user, idempotency_key, with_count).name;
     JobRequest { producer, id: append::SINGLE_ID, scheduled_name }
 }
 
 /// Each `Idempotency-Key` is a producer of its own, so that no other request can crowd its entries out
 /// of a producer's ids. A stream may still remember the request under the name `with_count`.
-fn producer(
-    format: Format,
-    user: &[u8],
-    idempotency_key: &[u8],
-    with_count: RequestName,
-) -> RequestName {
-    if !format.has(Feature::ComparedRequests) {
-        return with_count;
-    }
+fn producer(user: &[u8], idempotency_key: &[u8], with_count: RequestName) -> RequestName {
     let name =
         [format!("http-key:{}:", user.len()).as_bytes(), user, idempotency_key].concat().into();
     RequestName { name, former_name: Some(with_count.name), ..with_count }
 }
 
-/// The name of a scheduled entry, and before format 18 of any request. It includes the number of entries, because a
+/// The name of a scheduled entry, and in the data of earlier releases that of any request. It includes the number of entries, because a
 /// stream didn't remember that number: the rest of a list, sent again, must not be taken for its beginning.
 ///
 /// Keys count for each user. In the data of early releases all users shared them, and what a stream remembers from
@@ -205,7 +195,7 @@ mod tests {
     fn users_share_no_key_but_each_finds_those_from_before_the_upgrade() {
         let newest = |user: &str, key: &str| {
             let with_count = producer_with_count(user.as_ref(), key.as_ref(), 1);
-            producer(Format::NEWEST, user.as_ref(), key.as_ref(), with_count)
+            producer(user.as_ref(), key.as_ref(), with_count)
         };
         assert_ne!(newest("ann", "7").name, newest("bob", "7").name);
         assert_ne!(newest("ann", "a7").name, newest("anna", "7").name);

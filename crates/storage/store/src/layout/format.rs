@@ -18,6 +18,7 @@
 //! | 10 | rules V16, refusals of request ids |
 //! | 11 | rules V17, outcomes of jobs, cancelled jobs, priorities |
 //! | 12 | rules V18, blank entries, archived results of jobs |
+//! | 13 | rules V19 |
 //!
 //! Versions 3 and 4 are subsets of 5.
 
@@ -28,7 +29,7 @@ use super::frame::{frame_as, opened};
 
 /// The version of a new store, which every program can read.
 pub(crate) const FIRST: u8 = 1;
-pub(crate) const NEWEST: u8 = 12;
+pub(crate) const NEWEST: u8 = 13;
 
 pub(crate) const FILE: &str = "format";
 const KEY: &[u8] = b"format";
@@ -36,7 +37,7 @@ const PAYLOAD: &[u8] = b"weir store";
 
 /// The version of a store that a node writes to in a cluster with this format.
 pub(crate) fn version_for(format: Format) -> u8 {
-    if format.has(Feature::RulesV18) { 12 } else { 11 }
+    if format.has(Feature::RulesV19) { 13 } else { 12 }
 }
 
 /// The file's contents.

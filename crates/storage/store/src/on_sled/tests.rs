@@ -64,7 +64,7 @@ fn the_format_stays_the_first_until_it_is_raised() {
     let version = || std::fs::read(place.path().join("format")).unwrap()[0];
     switch_to(&place.open(), 1);
     assert_eq!(version(), 1);
-    for (cluster, expected) in [(Format::OLDEST, 11), (Format::NEWEST, 12), (Format::OLDEST, 12)] {
+    for (cluster, expected) in [(Format::OLDEST, 12), (Format::NEWEST, 13), (Format::OLDEST, 13)] {
         place.open().raise_format(cluster).unwrap();
         assert_eq!(version(), expected);
     }

@@ -94,7 +94,7 @@ fn an_append_that_is_refused_while_the_cluster_forms_is_not_overtaken_by_its_pip
             // It needs a format, which the node has yet to learn.
             let fields = [Texts::of(["f", id])];
             let producer = Producer::new("p".into(), id.into());
-            let producer = Some(producer.comparing(&fields, false, base::Format::NEWEST));
+            let producer = Some(producer.comparing(&fields, false));
             let [fields] = fields;
             let add = Add { key: STREAM, fields, producer, ..Add::default() };
             node.write_next(&pipeline, node.shard_of(&STREAM), Command::Add(add))

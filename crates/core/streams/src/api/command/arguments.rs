@@ -1,6 +1,6 @@
 //! The arguments of the commands on streams and groups.
 
-use base::{EntryId, Feature, Format};
+use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use crate::api::content::ContentHash;
@@ -69,12 +69,10 @@ impl Producer {
     }
 
     /// Makes the request fail if the stream remembers its id with other entries than these, unless the client has asked that
-    /// the first request wins. Numbered ids are a library's own, which never gives one to two requests. A cluster with an
-    /// older format compares nothing.
+    /// the first request wins. Numbered ids are a library's own, which never gives one to two requests.
     #[must_use]
-    pub fn comparing(self, entries: &[Texts], first_wins: bool, format: Format) -> Self {
-        let compares =
-            !first_wins && self.answered.is_none() && format.has(Feature::ComparedRequests);
+    pub fn comparing(self, entries: &[Texts], first_wins: bool) -> Self {
+        let compares = !first_wins && self.answered.is_none();
         Self { content: compares.then(|| ContentHash::of(entries)), ..self }
     }
 
@@ -85,8 +83,7 @@ impl Producer {
 
     /// The feature that an append with this producer needs.
     pub(crate) fn feature(&self) -> Feature {
-        let is_compared = self.content.is_some() || self.former_id.is_some();
-        if is_compared { Feature::ComparedRequests } else { Feature::Released }
+        Feature::Released
     }
 
     /// The names under which the producer's id may be remembered: the current and the former name.

@@ -83,8 +83,7 @@ options! {
     /// The stream for entries that are given up or rejected. It shares a slot with the group's stream.
     dead_letter_stream: Option<Bytes> =>
         DeadLetter, "DEADLETTER", "dead-letter", Range::Key, Policies;
-    /// States the default: retention keeps the group's unfinished jobs. Before format 18, it keeps them only with this
-    /// option.
+    /// States the default: retention keeps the group's unfinished jobs.
     protect: bool => Protect, "PROTECT", "protect", Range::Flag, Policies;
     /// The name of an entry field. Among entries with the same value in that field, only one is pending at a
     /// time.

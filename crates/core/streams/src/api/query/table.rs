@@ -63,14 +63,14 @@ impl Query {
                 reads(Released, One(key), QueryReads::Holds { group, keys_max }).with(group)
             }
             Self::Blocker { key, group, .. } => reads(Released, One(key), Little).with(group),
-            Self::Erasure(erasure) => reads(Feature::Erasure, One(&erasure.key), Descriptions)
+            Self::Erasure(erasure) => reads(Released, One(&erasure.key), Descriptions)
                 .with(&erasure.from_group)
                 .with_list(&erasure.ids),
             Self::Forecast { key, assumption } => {
-                reads(Feature::Forecasts, One(key), Descriptions).with(assumption.name())
+                reads(Released, One(key), Descriptions).with(assumption.name())
             }
             Self::OrphanedResults { key, from } => {
-                reads(Feature::Erasure, One(key), Descriptions).with(&from.group)
+                reads(Released, One(key), Descriptions).with(&from.group)
             }
             Self::Reasons { key, group, .. } => reads(Released, One(key), Descriptions).with(group),
             Self::Jobs { key, group, ids } => {
@@ -81,7 +81,7 @@ impl Query {
             }
             Self::Job { key, group, job, .. } => {
                 let ids = self.named_jobs().map_or(&[][..], |(.., ids)| ids);
-                reads(Feature::JobsByRequest, One(key), QueryReads::Jobs { group, ids })
+                reads(Released, One(key), QueryReads::Jobs { group, ids })
                     .on_followers()
                     .with(group)
                     .with_list(job)

@@ -25,17 +25,7 @@ const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 9] = [
-    ("reply", 243..=243, Feature::Forecasts),
-    ("idleness", 1..=3, Feature::Forecasts),
-    ("reply", 242..=242, Feature::Erasure),
-    ("refusal", 242..=247, Feature::RulesV18),
-    ("state of a job", 6..=6, Feature::RulesV18),
-    ("Settled", 3..=3, Feature::SavedValues),
-    ("refusal", 248..=249, Feature::SavedValues),
-    ("reply", 244..=246, Feature::SavedValues),
-    ("state of a job", 7..=7, Feature::JobsByRequest),
-];
+const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 0] = [];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;

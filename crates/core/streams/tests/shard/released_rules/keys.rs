@@ -15,12 +15,13 @@ use crate::stored::Stored;
 use crate::whole::TINY;
 use crate::whole::requests::{Encoded, script_of};
 
-/// The digests of the short and of the long form, as version 0.6.0 gives them. They are never updated.
-const DIGESTS: [(Rules, u64, u64); 4] = [
+/// The digests of the short and of the long form, as the released programs give them. They are never updated.
+const DIGESTS: [(Rules, u64, u64); 5] = [
     (Rules::V1, 0x265c_a60f_379f_0b1a, 0xc8be_d291_0952_fffa),
     (Rules::V12, 0x41d4_4940_3b46_fcea, 0x5b3d_af2b_1f53_7a8a),
     (Rules::V13, 0xb91b_968e_9036_7918, 0x6220_6077_9d90_0e62),
     (Rules::V15, 0xb6b7_17ac_3fcf_5ccc, 0xbfe1_8906_0fdf_5585),
+    (Rules::V18, 0xbea0_71e7_97f6_3166, 0x4c1b_29cd_e204_5dcc),
 ];
 
 /// `K` stands for any key, `ID` for a recent id, and `a|b` for one of these. An underscore joins the words of one choice.

@@ -101,9 +101,6 @@ async fn count(
     change: DefaultsChange,
     question: Question,
 ) -> Result<Question, CallFailure> {
-    if !backend.has_forecasts() {
-        return Ok(question.noting([retention::UNCOUNTED]));
-    }
     let page = backend.streams(change.prefix().clone(), Bytes::new(), STREAMS_MAX).await?;
     let assumption = match change {
         DefaultsChange::Set(defaults) => Assumption::Defaults(defaults),
@@ -117,7 +114,7 @@ async fn count(
     let mut losers = Vec::new();
     for (stream, forecast) in page.items.iter().zip(forecasts) {
         // The stream may have been deleted since it was listed.
-        let Some(forecast) = forecast.flatten() else { continue };
+        let Some(forecast) = forecast else { continue };
         let name = names::short(&stream.key);
         if forecast.idleness == Idleness::DeletedIn(0) {
             deleted_count += 1;

@@ -6,14 +6,12 @@ use port_common::failure::CallFailure;
 use port_common::group::declare::usual_dead_letter_stream;
 use port_common::policy;
 use port_common::rights::Operation;
-use streams::Rules;
 use streams::command::{Command, GroupCommand};
 use streams::forecast::Assumption;
 use streams::policy::{Policy, PolicyOption, PolicyPatch, Value};
 
 use super::change::{Change, Write, backend_for};
 use super::question::{Count, ENTRIES, JOBS, OUTCOMES, Question};
-use super::retention::UNCOUNTED;
 use crate::console::view::link::Link;
 use crate::console::view::routes::Done;
 use crate::console::view::{names, policy_form};
@@ -68,7 +66,6 @@ pub(super) async fn set<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFail
 impl Edit {
     async fn question(self, backend: Backend) -> Result<Question, CallFailure> {
         let Self { key, group, old, new } = &self;
-        let rules = Rules::of(backend.shards.format());
         let verb = if *new == Policy::default() { "Remove" } else { "Change" };
         let mut question = Question::new(format!(
             "{verb} the policy of {} of {}?",
@@ -80,17 +77,14 @@ impl Edit {
                 |policy| policy_form::text(option, policy).unwrap_or_else(|| "not set".to_owned());
             question = question.setting(policy_form::wording(option, key).0, text(old), text(new));
         }
-        let protects = Policy::protects(Some(new), rules);
         let assumption = Assumption::Policy {
             group: group.clone(),
             keep_outcomes_ms: new.keep_outcomes_ms,
             start_within_ms: new.start_within_ms,
-            protects,
+            protects: !new.no_protect,
         };
-        let question = question.noting(self.consequences(rules));
-        let Some(forecast) = backend.forecast(key, assumption).await? else {
-            return Ok(question.noting([UNCOUNTED]));
-        };
+        let question = question.noting(self.consequences());
+        let forecast = backend.forecast(key, assumption).await?;
         let question = match new.start_within_ms {
             Some(_) => question.counting(
                 "Cancelled now as late",
@@ -113,13 +107,13 @@ impl Edit {
     }
 
     /// The guarantees that the group loses.
-    fn consequences(&self, rules: Rules) -> impl Iterator<Item = &'static str> {
+    fn consequences(&self) -> impl Iterator<Item = &'static str> {
         let Self { old, new, .. } = self;
         let loses = |has: &dyn Fn(&Policy) -> bool| has(old) && !has(new);
         let all = [
             (*new == Policy::default(), "Nothing is then delivered again by itself."),
             (
-                loses(&|it| Policy::protects(Some(it), rules)),
+                loses(&|it| !it.no_protect),
                 "Retention then removes entries that the group has not handled.",
             ),
             (

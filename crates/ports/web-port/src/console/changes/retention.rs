@@ -17,10 +17,6 @@ use crate::console::view::{names, sentences, units};
 use crate::console::visit::Visit;
 use crate::params::{self, Params};
 
-/// The note of a question about limits while the cluster has no forecasts.
-pub(super) const UNCOUNTED: &str =
-    "What this removes now can't be counted until the cluster's upgrade is finished.";
-
 pub(super) fn set<'a>(visit: &'a Visit<'a>) -> Result<Change<'a>, CallFailure> {
     let key = visit.name("key")?;
     let back = Link::stream(&key);
@@ -60,23 +56,9 @@ async fn question(
     changes: Retention,
 ) -> Result<Question, CallFailure> {
     let question = Question::new(format!("Change the retention of {}?", names::short(&key)));
-    let Some(old) = backend.forecast(&key, Assumption::Unchanged).await? else {
-        let old = backend.stream(&key).await?.retention;
-        let question = question.setting(
-            "It keeps",
-            sentences::retention(old),
-            sentences::retention(old.changed_by(changes)),
-        );
-        return Ok(question.noting([
-            "Without a limit of its own, a stream gets those of its prefix.",
-            UNCOUNTED,
-        ]));
-    };
+    let old = backend.forecast(&key, Assumption::Unchanged).await?;
     let assumption = Assumption::Retention(old.own_retention.changed_by(changes));
-    let new = backend
-        .forecast(&key, assumption)
-        .await?
-        .ok_or_else(|| CallFailure::unexpected_reply("a forecast"))?;
+    let new = backend.forecast(&key, assumption).await?;
     Ok(question
         .setting(
             "It keeps",

@@ -34,8 +34,7 @@ const GROUP_COLUMNS: [Column; 5] = [
 /// What the page shows to a user who may list streams.
 struct Described {
     status: StreamStatus,
-    /// `None` while the cluster has no forecasts.
-    limits: Option<Forecast>,
+    limits: Forecast,
 }
 
 pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
@@ -81,9 +80,7 @@ async fn figures(visit: &Visit<'_>, described: Option<&Described>) -> Markup {
     let Some(Described { status, limits }) = described else { return Markup::default() };
     let age = |id| units::age(id, visit.now_ms);
     let oldest = oldest_id(visit, status).await;
-    let retention = limits
-        .as_ref()
-        .map_or_else(|| sentences::retention(status.retention), sentences::retention_with_origin);
+    let retention = sentences::retention_with_origin(limits);
     html! {
         (parts::figures(&[
             ("Length", units::count(status.length)),
@@ -93,7 +90,7 @@ async fn figures(visit: &Visit<'_>, described: Option<&Described>) -> Markup {
         ]))
         p.muted #limits {
             "It keeps " (retention) ". "
-            (limits.as_ref().and_then(sentences::idleness).unwrap_or_default())
+            (sentences::idleness(limits).unwrap_or_default())
         }
     }
 }
@@ -101,10 +98,9 @@ async fn figures(visit: &Visit<'_>, described: Option<&Described>) -> Markup {
 fn actions(visit: &Visit<'_>, key: &Bytes, described: Option<&Described>) -> Markup {
     let may = |operation| visit.client.may_use(operation, key);
     let to = |action| Link::change(action, key);
-    let retention = described.filter(|_| may(Operation::SetRetention)).map(|it| match &it.limits {
-        Some(limits) => forms::retention(limits.own_retention, limits.defaults.as_ref()),
-        None => forms::retention(it.status.retention, None),
-    });
+    let retention = described
+        .filter(|_| may(Operation::SetRetention))
+        .map(|it| forms::retention(it.limits.own_retention, it.limits.defaults.as_ref()));
     let export = visit.repeating(Link::export(key), &entries::SELECTING_PARAMS);
     let is_selection = entries::SELECTING_PARAMS.iter().any(|param| visit.params.has(param));
     let export_text = if is_selection { "Export the matches" } else { "Export" };

@@ -8,11 +8,9 @@ use bytes::Bytes;
 use crate::api::command::SettlementCommand;
 use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Reach, Role, changes, grows};
-use crate::api::delivery::{Action, Token};
 use crate::api::jobs::JobName;
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::named_keys::Keys::One;
-use crate::api::policy::RedriveOptions;
 
 impl SettlementCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
@@ -44,7 +42,7 @@ impl SettlementCommand {
             Self::Save { key, group, consumer, id, value } => {
                 saves(key, id).with(group).with(consumer).with(value)
             }
-            Self::FreeKeys { key, group, consumer, .. } => changes(Feature::FreedKeys, One(key))
+            Self::FreeKeys { key, group, consumer, .. } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .with(group)
                 .with_bytes(consumer.as_ref().map_or(0, Bytes::len))
@@ -62,7 +60,7 @@ impl SettlementCommand {
                 .with(group)
                 .with(consumer)
                 .changing(ids),
-            Self::Settle { key, group, settlements } => changes(feature_of(settlements), One(key))
+            Self::Settle { key, group, settlements } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Settled(group, settlements), Visits::Nothing)
                 .in_role(Role::MayAppend)
                 .reaching(Reach::Acknowledges(key))
@@ -70,7 +68,7 @@ impl SettlementCommand {
                 .with_list(settlements)
                 .reading(Reads::Settled(settlements))
                 .working(Work::Named(settlements.len())),
-            Self::Redrive { key, ids, options } => redrives(key, ids.len(), *options)
+            Self::Redrive { key, ids, .. } => redrives(key, ids.len())
                 .reaching(Reach::Origin(None))
                 .with_ids(ids)
                 .reading(Reads::Redriven(key, ids))
@@ -78,7 +76,7 @@ impl SettlementCommand {
                 .working(Work::Named(ids.len())),
             Self::RedriveRange(range) => {
                 let origin = range.origin.as_ref();
-                redrives(&range.key, REDRIVE_ENTRIES_MAX as usize, range.options)
+                redrives(&range.key, REDRIVE_ENTRIES_MAX as usize)
                     .reaching(Reach::Origin(origin.map(|(stream, _)| stream)))
                     .with_bytes(origin.map_or(0, |(stream, group)| stream.len() + group.len()))
                     .reading(Reads::RedrivenRange(range))
@@ -88,7 +86,7 @@ impl SettlementCommand {
 }
 
 fn saves<'a>(key: &'a Bytes, id: &'a base::EntryId) -> Properties<'a> {
-    changes(Feature::SavedValues, One(key))
+    changes(Feature::Released, One(key))
         .costing(Returns::Little, Adds::Saved, Visits::Nothing)
         .changing(slice::from_ref(id))
 }
@@ -103,27 +101,13 @@ fn cancels<'a>(key: &'a Bytes, group: &'a Bytes, job: &'a JobName) -> Properties
     };
     match job {
         JobName::Id(id) => row(Feature::Released).changing(slice::from_ref(id)),
-        JobName::Request(_) => row(Feature::JobsByRequest).with_bytes(job.bytes()),
+        JobName::Request(_) => row(Feature::Released).with_bytes(job.bytes()),
     }
 }
 
-fn feature_of(settlements: &[(Token, Action)]) -> Feature {
-    let of_action = |action: &Action| match action {
-        Action::Save(_) => Feature::SavedValues,
-        Action::Unsent => Feature::SelfEndingJobs,
-        Action::Ack
-        | Action::Complete(_)
-        | Action::Retry { .. }
-        | Action::Release { .. }
-        | Action::Extend
-        | Action::DeadLetter { .. } => Feature::Released,
-    };
-    settlements.iter().map(|(_, action)| of_action(action)).fold(Feature::Released, Feature::later)
-}
-
 /// A command that redrives up to `count` dead letters of the stream `key`.
-fn redrives(key: &Bytes, count: usize, options: RedriveOptions) -> Properties<'_> {
-    grows(options.feature(), One(key))
+fn redrives(key: &Bytes, count: usize) -> Properties<'_> {
+    grows(Feature::Released, One(key))
         .costing(Returns::Little, Adds::Redriven(count), Visits::Nothing)
         .in_role(Role::MayAppend)
 }

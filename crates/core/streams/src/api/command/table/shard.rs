@@ -29,11 +29,11 @@ impl ShardCommand {
             Self::WriteOff(all) => changes(Feature::Released, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::AllKeys)
                 .with_bytes(size_of_val(&all[..])),
-            Self::BlankOpenBlocks(streams) => changes(Feature::Erasure, Keys::None)
+            Self::BlankOpenBlocks(streams) => changes(Feature::Released, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .with_bytes(size_of_val(&streams[..]))
                 .working(Work::Named(streams.len())),
-            Self::ForgetReplies { gone } => changes(Feature::Erasure, Keys::None)
+            Self::ForgetReplies { gone } => changes(Feature::Released, Keys::None)
                 .costing(Returns::Little, Adds::Nothing, Visits::Nothing)
                 .with_bytes(size_of_val(&gone[..])),
             Self::LowerClock | Self::ClampTimes => changes(Feature::Released, Keys::None).costing(

@@ -42,7 +42,7 @@ impl StreamCommand {
                 .working(Work::InReply),
             Self::Erase(Erasure { key, of, ids, from_group }) => {
                 let entries = if *of == Erasable::Scheduled { &[] } else { &ids[..] };
-                changes(Feature::Erasure, One(key))
+                changes(Feature::Released, One(key))
                     .costing(Returns::Little, Adds::Pages(2 * ERASED_JOBS_MAX), Visits::Nothing)
                     .with(from_group)
                     .changing(ids)
