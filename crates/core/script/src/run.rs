@@ -41,6 +41,7 @@ pub fn run<H: Host>(
                 Err(stop) => break Ending::Stopped(stop),
             },
             Pause::End(result) => break Ending::Returned(result),
+            Pause::Failed(error) => break Ending::Failed(error),
             Pause::OverLimit(error) => break Ending::OverLimit(error),
         };
     };

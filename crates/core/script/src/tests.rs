@@ -24,7 +24,7 @@ const BUDGET: Cost = Cost { steps: 250_000, bytes: 16 << 20 };
 pub(crate) fn run_alone(program: &Program, host: &mut Strings) -> Value {
     match run(program, &KEYS.map(Bytes::from), &ARGV.map(Bytes::from), BUDGET, host).ending {
         Ending::Returned(result) => result,
-        Ending::OverLimit(error) => Value::Error(error),
+        Ending::Failed(error) | Ending::OverLimit(error) => Value::Error(error),
     }
 }
 

@@ -61,6 +61,8 @@ pub struct Run<S> {
 pub enum Ending<S> {
     /// The script's result, which may be an error of its own.
     Returned(Value),
+    /// An error that the script has not caught, in the form of [`Value::Error`].
+    Failed(Bytes),
     /// The script exceeded a limit that Redis doesn't have. The error text has the form of
     /// [`Value::Error`].
     OverLimit(Bytes),

@@ -11,6 +11,7 @@ pub(crate) mod groups;
 pub(crate) mod heap;
 pub(crate) mod idempotence;
 pub(crate) mod key;
+pub(crate) mod links;
 pub(crate) mod part_key;
 pub(crate) mod reading;
 pub(crate) mod retention;

@@ -46,9 +46,9 @@ pub use api::session::{Admit, NotAdmitted, Origin, ReadSession, SEQUENCE_FIRST, 
 pub use api::settings::{ShardSettings, ValueLimits};
 pub use api::texts::Texts;
 pub use api::{
-    clock, collection, command, controls, decimal, defaults, delivery, erasure, error, event,
-    forecast, glob, id, jobs, limits, list, long_range, lost, memory, policy, priority, query,
-    quotas, reply, restore, restriction, schedule, scripting, split, string,
+    clock, collection, command, controls, copies, decimal, defaults, delivery, erasure, error,
+    event, forecast, glob, id, jobs, letters, limits, list, long_range, lost, memory, policy,
+    priority, query, quotas, reply, restore, restriction, schedule, scripting, split, string,
 };
 pub use commands::letter_metadata::DeadLetterMetadata;
 pub use data::blocks::block::{Block, Blocks, NoBlocks};

@@ -1,8 +1,9 @@
 //! `TrimStream`, `DeleteEntries`, `DeleteStream`, `ExpireStream` and `SetRetention`.
 
+use port_common::checks;
 use port_common::deadline::Deadline;
 use port_common::failure::CallFailure;
-use streams::command::{Command, StreamCommand};
+use streams::command::{Command, Keep, StreamCommand};
 use streams::policy::Retention;
 use weir_proto::v1;
 
@@ -17,6 +18,13 @@ impl StreamsService {
     ) -> Result<v1::TrimStreamResponse, CallFailure> {
         let key = convert::key_with_bytes_twin(request.stream, request.stream_bytes)?;
         let trim = convert::trim(request.trim.unwrap_or_default())?;
+        // Such a bound would empty a stream whose ids are times. The last id is read only then.
+        if let Keep::From(first) = trim.keep
+            && let Err(slip) = checks::time_ms("`from`", first.ms)
+            && checks::UNIX_MS.contains(&self.backend.last_id(&key).await?.ms)
+        {
+            return Err(slip);
+        }
         let removed = self
             .backend
             .count(Command::Stream(StreamCommand::Trim { key, trim }), deadline)

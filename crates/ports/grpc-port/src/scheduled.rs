@@ -107,7 +107,7 @@ fn naming(
             Err(CallFailure::invalid("NAME_BESIDE_REQUEST", message))
         }
         (None, false, 0, None) => Ok(Naming::Made),
-        (None, false, 0, Some(request)) => Ok(Naming::Request(request.scheduled_name)),
+        (None, false, 0, Some(request)) => Ok(Naming::SharedRequest(request.into())),
         (Some(name), false, 0, None) => Ok(Naming::Given(name)),
         (Some(name), true, 0, None) => Ok(Naming::Replacing(name)),
         (Some(name), true, wait_ms_max, None) => Ok(Naming::Debouncing { name, wait_ms_max }),

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use streams::Texts;
-use streams::command::{Add, AddAll, Command, Producer, ScheduleCommand};
+use streams::command::{Add, AddAll, Command, Producer, ScheduleCommand, Terms};
 use streams::reply::Reply;
 use streams::schedule::{Naming, Schedule};
 
@@ -79,6 +79,8 @@ pub struct RequestName {
     pub former_name: Option<Bytes>,
     /// Whether a repeat succeeds although its fields differ.
     pub first_wins: bool,
+    /// The name under which the same request schedules an entry.
+    pub scheduled_name: Option<Bytes>,
 }
 
 /// The request id of a request with one entry. Each request has a producer of its own.
@@ -88,6 +90,10 @@ impl RequestName {
     fn producer(&self, entries: &[Texts]) -> Producer {
         let producer = Producer {
             former_name: self.former_name.clone(),
+            terms: self
+                .scheduled_name
+                .clone()
+                .map(|name| Terms { first_wins: false, scheduled_name: Some(name) }.into()),
             ..Producer::new(self.name.clone(), SINGLE_ID)
         };
         producer.comparing(entries, self.first_wins)
@@ -144,7 +150,7 @@ pub async fn schedule(
     if schedule.when.repeat().is_some() && schedule.naming == Naming::Made {
         return Err(CallFailure::invalid("NO_NAME", "`repeat` needs a `name`"));
     }
-    let is_request = matches!(schedule.naming, Naming::Request(_));
+    let is_request = schedule.naming.request_name().is_some();
     if schedule.when.repeat().is_some()
         && (is_request || matches!(schedule.naming, Naming::Debouncing { .. }))
     {

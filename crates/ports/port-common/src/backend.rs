@@ -35,6 +35,16 @@ pub struct Backend {
 }
 
 impl Backend {
+    /// The backend for a part of a call that needs the permissions of another operation.
+    pub(crate) fn doing(&self, operation: Operation) -> Self {
+        Self { permit: self.permit.for_operation(operation), ..self.clone() }
+    }
+
+    /// The backend for a read whose reply stays within the node.
+    pub(crate) fn unrestricted(&self) -> Self {
+        Self { permit: Permit::unrestricted(), ..self.clone() }
+    }
+
     pub fn new(shards: Arc<PortShards>, stopping: CancellationToken) -> Self {
         Self { shards, stopping, permit: Permit::unrestricted() }
     }

@@ -53,3 +53,20 @@ pub fn pause(ms: u64) -> Result<Pause, CallFailure> {
     at_most("the pause in milliseconds", ms, POLICY_MS_MAX)?;
     Ok(if ms == 0 { Pause::UntilResumed } else { Pause::ForMs(ms) })
 }
+
+/// The Unix times in milliseconds from 1973 to the year 5138. The same times in seconds or in microseconds lie outside.
+pub const UNIX_MS: std::ops::Range<u64> = 100_000_000_000..100_000_000_000_000;
+
+/// Refuses a Unix time that looks like seconds, microseconds or nanoseconds. Small numbers and the greatest ones pass, since they
+/// stand for no bound.
+pub fn time_ms(what: &str, ms: u64) -> Result<(), CallFailure> {
+    let unit = match ms {
+        1_000_000_000.. if ms < UNIX_MS.start => "seconds",
+        _ if (UNIX_MS.end..i64::MAX.unsigned_abs()).contains(&ms) => "microseconds or nanoseconds",
+        _ => return Ok(()),
+    };
+    Err(CallFailure::invalid(
+        "BAD_TIME",
+        format!("{what} looks like a time in {unit}; it must be in milliseconds"),
+    ))
+}

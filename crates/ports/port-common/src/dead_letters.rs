@@ -12,10 +12,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use streams::letters::Renamings;
 use streams::reply::GroupStatus;
 
 use crate::backend::Backend;
-use crate::permit::Permit;
 use tally::{Budget, Tally};
 
 /// The reads of one request, beyond the three that find an unchanged stream. Each takes up to 768 KiB.
@@ -64,7 +64,7 @@ pub struct Counting<'a> {
 impl DeadLetterCounts {
     /// Whoever may see a group may see this count, also without the permission to read its dead letters.
     pub fn begin(&self, backend: &Backend) -> Counting<'_> {
-        let backend = Backend { permit: Permit::unrestricted(), ..backend.clone() };
+        let backend = backend.unrestricted();
         Counting { counts: self, backend, began_at: self.tick(), budget: Budget::of(READS_MAX) }
     }
 
@@ -76,21 +76,46 @@ impl DeadLetterCounts {
 impl Counting<'_> {
     /// The dead letters of a group of the stream `key`, whose status was just read. `None` if they are not all counted yet,
     /// or can't be read.
-    pub async fn of_group(&self, key: &[u8], group: &GroupStatus) -> Option<u64> {
-        let dead_letter_key = group.policy.as_ref().and_then(|it| it.dead_letter_stream.as_ref());
-        let Some(dead_letter_key) = dead_letter_key.filter(|_| group.dead_letters_count > 0) else {
+    pub async fn of_group(&self, key: &Bytes, group: &GroupStatus) -> Option<u64> {
+        if group.dead_letters_count == 0 {
             return Some(0);
-        };
+        }
+        let name = &group.info.name;
+        let streams: Vec<_> =
+            match self.backend.whereabouts(key, Some(name), Vec::new()).await.ok()? {
+                Some(found) => {
+                    found.letter_streams.into_iter().map(|it| (it.key, it.renamings)).collect()
+                }
+                None => {
+                    let named = group.policy.iter().flat_map(|it| it.dead_letter_stream.clone());
+                    named.map(|key| (key, Renamings::default())).collect()
+                }
+            };
+        let mut sum = 0;
+        for (dead_letter_key, renamings) in streams {
+            sum += self.count_in(&dead_letter_key, renamings, key, name).await?;
+        }
+        Some(sum)
+    }
+
+    async fn count_in(
+        &self,
+        dead_letter_key: &Bytes,
+        renamings: Renamings,
+        key: &[u8],
+        group: &[u8],
+    ) -> Option<u64> {
         let counted = self.counts.cache.lock().get(dead_letter_key, self.counts.tick());
         let mut counted = counted.lock().await;
         if counted.updated_at < self.began_at {
             let began_at = self.counts.tick();
+            counted.tally.follow(renamings);
             let updated = counted.tally.update(&self.backend, dead_letter_key, &self.budget).await;
             counted.is_complete = updated.unwrap_or(false);
             counted.updated_at = began_at;
             self.counts.cache.lock().resize(dead_letter_key, counted.tally.memory_bytes());
         }
-        counted.is_complete.then(|| counted.tally.count_of(key, &group.info.name))
+        counted.is_complete.then(|| counted.tally.count_of(key, group))
     }
 }
 

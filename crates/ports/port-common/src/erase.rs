@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use base::EntryId;
 use bytes::Bytes;
+use streams::DeadLetterMetadata;
 use streams::KeyType;
 use streams::command::{Command, StreamCommand};
 use streams::erasure::{Erasable, Erased, Erasure, ResultsPosition};
 use streams::error::Refusal;
+use streams::letters::Whereabouts;
 use streams::limits::ERASED_IDS_MAX;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -25,7 +27,7 @@ pub use wanted::Wanted;
 
 use crate::backend::Backend;
 use crate::deadline::Deadline;
-use crate::failure::{CallFailure, refusal_failure};
+use crate::failure::{CallFailure, if_found, refusal_failure};
 use crate::group::declare::usual_dead_letter_stream;
 use crate::limits::ITEMS_MAX;
 use crate::range::Cursor;
@@ -69,6 +71,9 @@ impl EraseCall<'_> {
             self.erase(&self.key, Erasable::Entries, Vec::new(), Bytes::new()).await?;
             let dead_streams = self.dead_streams().await?;
             self.backend.permit.check_keys(dead_streams.iter())?;
+            if let Wanted::Matching(matching) = &self.wanted {
+                matching.check_plausible(self.backend.last_id(&self.key).await?)?;
+            }
             // A slip in the name must not look like an erasure that has found nothing.
             if dead_streams.is_empty() && !self.backend.exists(&self.key).await? {
                 return Err(refusal_failure(&Refusal::NoKey));
@@ -116,12 +121,13 @@ impl EraseCall<'_> {
                         Position { dead_stream, ..beginning(Stage::Letters, EntryId::MIN, last_id) }
                     }
                     None => {
-                        let next = entries_end.next().unwrap_or(EntryId::MAX).max(start);
-                        beginning(
-                            Stage::LaterEntries,
-                            next,
-                            self.backend.last_id(&self.key).await?.min(end),
-                        )
+                        let last_id = self.backend.last_id(&self.key).await?;
+                        if self.seeks_copies().await? {
+                            beginning(Stage::LaterEntries, start, last_id)
+                        } else {
+                            let next = entries_end.next().unwrap_or(EntryId::MAX).max(start);
+                            beginning(Stage::LaterEntries, next, last_id.min(end))
+                        }
                     }
                 })
             }
@@ -134,12 +140,13 @@ impl EraseCall<'_> {
         })
     }
 
-    /// The streams that may have dead letters of the stream: those that its groups name, and the usual one.
+    /// The streams that may have dead letters of the stream: those that its groups name or have used, and the usual one.
     async fn dead_streams(&self) -> Result<BTreeSet<Bytes>, CallFailure> {
         let usual = Some(usual_dead_letter_stream(&self.key))
             .filter(|key| self.backend.permit.may_use(key));
         let mut named = BTreeSet::from_iter(usual);
         let mut next = self.backend.exists(&self.key).await?.then(Bytes::new);
+        named.extend(self.whereabouts().await?.letter_streams.into_iter().map(|it| it.key));
         while let Some(from) = next {
             let page = self.backend.groups(&self.key, from, ITEMS_MAX.into()).await?;
             named.extend(
@@ -153,6 +160,17 @@ impl EraseCall<'_> {
             streams.extend(matches!(key_type, Reply::Type(Some(KeyType::Stream))).then_some(key));
         }
         Ok(streams)
+    }
+
+    async fn whereabouts(&self) -> Result<Whereabouts, CallFailure> {
+        let found = if_found(self.backend.whereabouts(&self.key, None, Vec::new()).await)?;
+        Ok(found.flatten().unwrap_or_default())
+    }
+
+    /// Whether a wanted job may have a copy under an id that is not wanted.
+    async fn seeks_copies(&self) -> Result<bool, CallFailure> {
+        let ends_early = *self.wanted.range().end() < EntryId::MAX;
+        Ok(ends_early && self.whereabouts().await?.has_copies)
     }
 
     async fn erase_scheduled(&self, at: &Position, counts: &mut Counts) -> Next {
@@ -200,15 +218,35 @@ impl EraseCall<'_> {
         key: &Bytes,
     ) -> Result<(Vec<EntryId>, EntryId), CallFailure> {
         let end = if at.group.is_empty() { at.end } else { at.batch_end };
-        if let (Wanted::Ids(ids), Stage::Entries | Stage::LaterEntries) = (&self.wanted, at.stage) {
+        let seeks_copies = at.stage == Stage::LaterEntries && self.seeks_copies().await?;
+        if let Wanted::Ids(ids) = &self.wanted
+            && at.stage != Stage::Letters
+            && !seeks_copies
+        {
             let left = ids.range(at.next..).copied().take_while(|id| *id <= end);
             let ids = Vec::from_iter(left.take(ERASED_IDS_MAX));
             let batch_end = ids.get(ERASED_IDS_MAX - 1).copied().unwrap_or(end);
             return Ok((ids, batch_end));
         }
+        let streams = if at.stage == Stage::Letters {
+            self.whereabouts().await?.letter_streams
+        } else {
+            Vec::new()
+        };
+        let renamings =
+            streams.into_iter().find(|it| it.key == key).map(|it| it.renamings).unwrap_or_default();
         let is_wanted = |entry: &Entry| {
             entry.fields.as_ref().is_some_and(|fields| match at.stage {
-                Stage::Letters => self.wanted.has_letter(&self.key, fields),
+                Stage::Letters => DeadLetterMetadata::of(fields).is_some_and(|it| {
+                    renamings.present_name(entry.id, it.stream) == self.key
+                        && (self.wanted.has_entry(it.id, &it.fields)
+                            || self.wanted.has_copy(it.id, &it.fields))
+                }),
+                Stage::LaterEntries
+                    if entry.id <= at.entries_end || !self.wanted.covers(entry.id) =>
+                {
+                    self.wanted.has_copy(entry.id, fields)
+                }
                 _ => self.wanted.has_entry(entry.id, fields),
             })
         };

@@ -34,6 +34,9 @@ pub const FENCED: &str = "FENCED";
 /// The reason of an append whose request id a stream remembers from other entries.
 pub const REQUEST_ID_REUSED: &str = "REQUEST_ID_REUSED";
 
+/// In the metadata of [`REQUEST_ID_REUSED`]: one of the two requests is an append, and the other a schedule.
+pub const OF_OTHER_KIND: &str = "of_other_kind";
+
 /// The reason of a scheduled entry under whose name a different one waits.
 pub const SCHEDULED_DIFFERS: &str = "SCHEDULED_DIFFERS";
 
@@ -365,6 +368,24 @@ pub fn refusal_failure(refusal: &Refusal) -> CallFailure {
             );
             CallFailure::refused(FailedPrecondition, "STILL_SCHEDULED", message).with("name", name)
         }
+        Refusal::LettersUnindexed => CallFailure::refused(
+            Unavailable,
+            "LETTERS_UNINDEXED",
+            "the dead letters are still being indexed; try again in a moment",
+        ),
+        Refusal::TooManyLinks => failed(
+            "TOO_MANY_LINKS",
+            "this would strand dead letters, since no further stream can be tied to them; redrive or delete them first",
+        ),
+        Refusal::RequestIdOfOtherKind => failed(
+            REQUEST_ID_REUSED,
+            "one request id can't both append and schedule; give each request an id of its own",
+        )
+        .with(OF_OTHER_KIND, "true"),
+        Refusal::RequestRepeats => CallFailure::invalid(
+            "BAD_REPEAT",
+            "this name is that of a request id, whose entry can neither repeat nor have a longest wait",
+        ),
         Refusal::ScheduledDiffers => failed(
             SCHEDULED_DIFFERS,
             "a different entry is scheduled under this name or request id; set `replace` to replace a named one",

@@ -1,6 +1,7 @@
 //! `GroupCall`: a call about one group. Workers over gRPC and over HTTP create, fetch and settle with it.
 
 mod call;
+mod cancel;
 pub mod create;
 pub mod declare;
 pub mod fetch;
@@ -8,7 +9,8 @@ pub mod job_watch;
 mod jobs;
 mod letters;
 mod redrive;
-pub mod selected;
+mod selected;
+pub mod selection;
 pub mod settle;
 pub mod token_watch;
 pub mod workers;

@@ -9,6 +9,7 @@ use streams::Texts;
 use streams::controls::Holds;
 use streams::error::Refusal;
 use streams::forecast::{Assumption, Forecast};
+use streams::letters::Whereabouts;
 use streams::policy::Policy;
 use streams::query::Query;
 use streams::reply::{ConsumerInfo, GroupStatus, Page, PendingStatus, Reply, StreamStatus};
@@ -50,6 +51,24 @@ impl Backend {
             Reply::LongRange { rest, .. } => Ok(Some(rest.start)),
             Reply::Nil => Ok(None),
             _ => Err(CallFailure::unexpected_reply("a range")),
+        }
+    }
+
+    /// Where the jobs of a group are, or those of all groups; `None` until the upgrade is finished.
+    pub async fn whereabouts(
+        &self,
+        key: &Bytes,
+        group: Option<&Bytes>,
+        ids: Vec<EntryId>,
+    ) -> Result<Option<Whereabouts>, CallFailure> {
+        if !self.shards.format().has(base::Feature::RulesV19) {
+            return Ok(None);
+        }
+        match self.read(Query::Whereabouts { key: key.clone(), group: group.cloned(), ids }).await?
+        {
+            Reply::Whereabouts(found) => Ok(Some(*found)),
+            Reply::Nil => Ok(None),
+            _ => Err(CallFailure::unexpected_reply("the whereabouts of jobs")),
         }
     }
 

@@ -92,6 +92,11 @@ impl Cursor {
         Self { limit, ..self }
     }
 
+    /// Keeps an entry that was read from counting against the limit.
+    pub(crate) fn allow_one_more(&mut self) {
+        self.limit = self.limit.saturating_add(1);
+    }
+
     /// Notes that the reader keeps earlier pages for one response. From then on a read fails rather than wait for
     /// memory. Returns whether the response should end here, because others wait.
     pub fn note_kept(&mut self, kept: &Reservation) -> bool {

@@ -1,14 +1,15 @@
 //! Reads the entries of a stream that match a filter, in steps of one query each. Each step says how far
-//! it has come, and whether entries were trimmed before it could read them.
+//! it has come, and whether entries were trimmed before it could read them. The copies that redrives append are no news, and are skipped.
 
 use std::ops::RangeInclusive;
 
 use base::EntryId;
 use memchr::memmem::Finder;
-use streams::Texts;
 use streams::reply::Entry;
+use streams::{Texts, copies};
 
 use super::backend::Backend;
+use super::checks::{self, UNIX_MS};
 use super::failure::CallFailure;
 use super::range::{Cursor, Page, entry_bytes};
 
@@ -123,11 +124,25 @@ pub struct Matching {
 
 impl Matching {
     /// Whether it has no condition, and leaves out no id.
-    pub(crate) fn is_everything(&self) -> bool {
+    pub fn is_everything(&self) -> bool {
+        self.has_all_ids() && self.conditions.is_empty()
+    }
+
+    /// Refuses a range that is probably a slip, for a call that changes what it selects. `last_id` tells whether the stream's ids are times.
+    pub(crate) fn check_plausible(&self, last_id: EntryId) -> Result<(), CallFailure> {
+        if self.ids.start() > self.ids.end() {
+            return Err(CallFailure::invalid("BAD_RANGE", "the range ends before it begins"));
+        }
+        if UNIX_MS.contains(&last_id.ms) {
+            checks::time_ms("the start of the range", self.ids.start().ms)?;
+            checks::time_ms("the end of the range", self.ids.end().ms)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn has_all_ids(&self) -> bool {
         // No entry has the id 0-0, so a range that begins after it leaves out none.
-        let has_all_ids =
-            Some(*self.ids.start()) <= EntryId::MIN.next() && *self.ids.end() == EntryId::MAX;
-        has_all_ids && self.conditions.is_empty()
+        Some(*self.ids.start()) <= EntryId::MIN.next() && *self.ids.end() == EntryId::MAX
     }
 }
 
@@ -207,6 +222,10 @@ impl Search {
 
     fn accept(&mut self, entry: &Entry) -> bool {
         self.examined.add(entry);
+        if entry.fields.as_ref().is_some_and(|it| copies::original_of(entry.id, it).is_some()) {
+            self.cursor.allow_one_more();
+            return false;
+        }
         let is_match = entry.fields.as_ref().is_some_and(|it| self.conditions.are_met_by(it));
         self.matches_left -= u64::from(is_match);
         self.end_if_last(entry.fields.as_ref());

@@ -143,6 +143,7 @@ impl PendingAnswer {
             | Query::Tokens { .. }
             | Query::Erasure(_)
             | Query::OrphanedResults { .. }
+            | Query::Whereabouts { .. }
             | Query::Forecast { .. }
             | Query::KeysAhead { .. }
             | Query::Scheduled { .. }

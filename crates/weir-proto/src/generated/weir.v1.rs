@@ -65,8 +65,8 @@ pub struct Policy {
     /// `dead_letter_stream` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "5")]
     pub dead_letter_stream_bytes: ::prost::bytes::Bytes,
-    /// States the default of format 18: retention keeps the group's unfinished jobs. False is the same as
-    /// unset. Before format 18, retention keeps them only with this option.
+    /// States the default: retention keeps the group's unfinished jobs. False is the same as
+    /// unset.
     #[prost(bool, tag = "6")]
     pub protect: bool,
     /// If unset, an update keeps the group's controls; an empty message removes them. A response has
@@ -81,16 +81,16 @@ pub struct Policy {
     /// if one is set.
     #[prost(message, optional, tag = "9")]
     pub job_options: ::core::option::Option<JobOptions>,
-    /// Retention and idle time may remove jobs that the group has yet to finish. Needs format 18. If unset,
+    /// Retention and idle time may remove jobs that the group has yet to finish. If unset,
     /// an update keeps this option, unless it sets `protect`. A response has it only if it is true.
     #[prost(bool, optional, tag = "10")]
     pub no_protect: ::core::option::Option<bool>,
     /// A job that no worker has begun within this time after the time in its id ends as cancelled. 0 is
-    /// no limit. Needs format 18. If unset, an update keeps this option.
+    /// no limit. If unset, an update keeps this option.
     #[prost(uint64, optional, tag = "11")]
     pub start_within_ms: ::core::option::Option<u64>,
     /// Of the waiting jobs with the same value in the field `order_by`, only the newest stays. The others end
-    /// as cancelled. Needs format 18, and is refused beside `start_within_ms`. If unset, an update keeps it.
+    /// as cancelled. It is refused beside `start_within_ms`. If unset, an update keeps it.
     #[prost(bool, optional, tag = "12")]
     pub newest_wins: ::core::option::Option<bool>,
 }
@@ -351,8 +351,7 @@ pub struct DeclareGroupRequest {
     pub position: ::core::option::Option<Position>,
     /// Removes finished entries this long after their append: it sets `protect`, and this `age_ms` of the
     /// stream's retention. 0 removes the age. An age that is in force is never lowered: the response has a
-    /// warning instead. Before format 18, it is refused with `GROUP_NOT_PROTECTED` while another group of the
-    /// stream lacks `protect`.
+    /// warning instead.
     #[prost(uint64, optional, tag = "7")]
     pub keep_finished_ms: ::core::option::Option<u64>,
 }
@@ -633,7 +632,7 @@ pub struct FetchResponse {
 /// What a worker needs to know of a group's policy to settle a delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetryRules {
-    /// Whether a RETRY without `delay_ms` gets a delay. From format 18 on, it does in every group.
+    /// Always true: a RETRY without `delay_ms` gets a delay in every group.
     #[prost(bool, tag = "1")]
     pub has_backoff: bool,
     /// As in `Policy`. With 1, an entry must not be released once its handler has begun.
@@ -866,7 +865,7 @@ pub struct RequeueRequest {
     /// At most 1000. Ids that are not pending are skipped.
     #[prost(message, repeated, tag = "5")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
-    /// Also frees the keys that cancelled jobs still keep. Ignored before format 18.
+    /// Also frees the keys that cancelled jobs still keep.
     #[prost(message, optional, tag = "6")]
     pub cancelled: ::core::option::Option<CancelledRuns>,
 }
@@ -905,14 +904,14 @@ pub struct RedriveRequest {
     /// `group` as bytes, in its place if it is not UTF-8.
     #[prost(bytes = "bytes", tag = "4")]
     pub group_bytes: ::prost::bytes::Bytes,
-    /// Ids of dead letters or of their jobs, at most 250. Either these or `all`. If one matches no dead letter
-    /// of the group, the call changes nothing, and fails with NOT_FOUND, reason `DEAD_LETTER_NOT_FOUND`.
+    /// Ids of jobs, as in the `weir-id` of their dead letters; at most 250. Either these or `all`. If a job has no
+    /// dead letter, the call changes nothing, and fails with NOT_FOUND, reason `DEAD_LETTER_NOT_FOUND`.
     #[prost(message, repeated, tag = "5")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
     /// All dead letters that the group has at the first call.
     #[prost(bool, tag = "6")]
     pub all: bool,
-    /// Append entries anew that no longer exist. From format 18 on, the stream's other groups skip them.
+    /// Append entries anew that no longer exist. The stream's other groups skip them.
     #[prost(bool, tag = "7")]
     pub add_missing: bool,
     /// With `all` or `selection`: the `next_page_token` of the previous response.
@@ -922,7 +921,7 @@ pub struct RedriveRequest {
     /// a text, it needs the permissions of `Streams.Range` for the dead-letter stream.
     #[prost(message, optional, tag = "9")]
     pub selection: ::core::option::Option<Selection>,
-    /// The jobs don't get their saved values back. Needs format 18.
+    /// The jobs don't get their saved values back.
     #[prost(bool, tag = "10")]
     pub afresh: bool,
 }
@@ -942,7 +941,7 @@ pub struct RedriveResponse {
 /// One entry as one group sees it. Fields that don't apply to its state are unset.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Job {
-    /// The id of the entry. Unset while the job is scheduled, and for a request id that is unknown.
+    /// The id of the job's newest entry. Unset while the job is scheduled, and for a request id that is unknown.
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<EntryId>,
     /// Where the job is in its life.
@@ -985,8 +984,8 @@ pub struct Job {
     /// The value that a worker has last saved, until the job ends. A list also has it for a dead letter.
     #[prost(bytes = "bytes", optional, tag = "14")]
     pub saved: ::core::option::Option<::prost::bytes::Bytes>,
-    /// Differs after each delivery, retry and save; versions have no order. 0 once the job has ended, in
-    /// the response to a cancellation, and before format 18.
+    /// Differs after each delivery, retry and save; versions have no order. 0 once the job has ended, and in
+    /// the response to a cancellation.
     #[prost(uint64, tag = "15")]
     pub version: u64,
     /// SCHEDULED: the name for `Streams.Unschedule`.
@@ -994,7 +993,7 @@ pub struct Job {
     pub scheduled_name: ::prost::alloc::string::String,
 }
 /// Names a job by the request that has appended or scheduled it, for as long as the stream remembers
-/// that request. Needs format 18.
+/// that request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobRequest {
     /// As in `AppendRequest` or `ScheduleRequest`.
@@ -1058,7 +1057,7 @@ pub struct WaitForJobRequest {
     /// In place of `id`.
     #[prost(message, optional, tag = "7")]
     pub request: ::core::option::Option<JobRequest>,
-    /// The wait also ends when the job has another `version` than this. Needs format 18.
+    /// The wait also ends when the job has another `version` than this.
     #[prost(uint64, optional, tag = "8")]
     pub seen_version: ::core::option::Option<u64>,
 }
@@ -1083,7 +1082,8 @@ pub struct CancelJobRequest {
     /// Kept in the job's outcome; it is cut to 1024 bytes.
     #[prost(string, tag = "6")]
     pub reason: ::prost::alloc::string::String,
-    /// In place of `id`. While the job is scheduled, the call fails with the reason `STILL_SCHEDULED`.
+    /// In place of `id`. That of an atomic append cancels all its jobs, and the response has the first that
+    /// this has ended. While the job is scheduled, the call fails with the reason `STILL_SCHEDULED`.
     #[prost(message, optional, tag = "7")]
     pub request: ::core::option::Option<JobRequest>,
 }
@@ -1106,7 +1106,8 @@ pub struct Selection {
     #[prost(string, tag = "4")]
     pub having: ::prost::alloc::string::String,
     /// Only the jobs in this state, by its name such as `waiting`. Without it, a list has all jobs but the
-    /// unknown ones, and a cancellation ends those that have yet to end.
+    /// scheduled and the unknown ones, and a cancellation ends those that have yet to end. A group without
+    /// outcomes refuses `done` and `cancelled`, with the reason `NO_OUTCOMES`.
     #[prost(string, tag = "5")]
     pub state: ::prost::alloc::string::String,
 }
@@ -1128,7 +1129,7 @@ pub struct ListJobsRequest {
     /// If unset, all jobs.
     #[prost(message, optional, tag = "5")]
     pub selection: ::core::option::Option<Selection>,
-    /// The most jobs in the response: 100 if 0, at most 1000.
+    /// The most jobs in the response: 1000 if 0, and at most that.
     #[prost(uint32, tag = "6")]
     pub page_size: u32,
     /// The `next_page_token` of the previous response; empty at first.
@@ -1151,7 +1152,7 @@ pub struct ListedJob {
     /// Its state.
     #[prost(message, optional, tag = "1")]
     pub job: ::core::option::Option<Job>,
-    /// For a dead letter, the job's id and its own fields.
+    /// For a dead letter, the job's id and its own fields. A scheduled job has no id.
     #[prost(message, optional, tag = "2")]
     pub entry: ::core::option::Option<Entry>,
 }
@@ -1192,6 +1193,10 @@ pub struct CancelJobsResponse {
     /// Empty after the last step.
     #[prost(bytes = "bytes", tag = "2")]
     pub next_page_token: ::prost::bytes::Bytes,
+    /// Only in the first response of a dry run. A cancellation that begins with this `page_token` takes no
+    /// job that was appended, was scheduled or has died since.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub first_page_token: ::prost::bytes::Bytes,
 }
 /// How a delivery is settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -1210,7 +1215,7 @@ pub enum Action {
     /// Handling has not begun. The entry is due at once or after `delay_ms`, and
     /// the delivery does not count.
     Release = 5,
-    /// As EXTEND, and the job gets the value `saved`. Needs format 18.
+    /// As EXTEND, and the job gets the value `saved`.
     Save = 6,
 }
 impl Action {
@@ -1917,7 +1922,9 @@ pub mod groups_client {
             self.inner.unary(req, path, codec).await
         }
         /// Cancels the jobs that a selection matches. One call is one bounded step, as in `ListJobs`, and
-        /// also needs its permissions. The steps end at the last id that existed at the first one.
+        /// also needs its permissions. The steps end at the last id that existed at the first one. A scheduled match
+        /// is unscheduled if it doesn't repeat, the stream has no other group, and the user may unschedule.
+        /// Otherwise the call fails with the reason `STILL_SCHEDULED`.
         pub async fn cancel_jobs(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelJobsRequest>,
@@ -2119,7 +2126,9 @@ pub mod groups_server {
             tonic::Status,
         >;
         /// Cancels the jobs that a selection matches. One call is one bounded step, as in `ListJobs`, and
-        /// also needs its permissions. The steps end at the last id that existed at the first one.
+        /// also needs its permissions. The steps end at the last id that existed at the first one. A scheduled match
+        /// is unscheduled if it doesn't repeat, the stream has no other group, and the user may unschedule.
+        /// Otherwise the call fails with the reason `STILL_SCHEDULED`.
         async fn cancel_jobs(
             &self,
             request: tonic::Request<super::CancelJobsRequest>,
@@ -3201,7 +3210,7 @@ pub struct AppendRequest {
     /// server chooses the entry's id. A repeated append returns the id of the first one and adds
     /// nothing. `XADD` with `IDMP` uses the same table.
     ///
-    /// From format 18 on, an append whose fields differ from those of the first one fails with
+    /// An append whose fields differ from those of the first one fails with
     /// FAILED_PRECONDITION, reason `REQUEST_ID_REUSED`, and the metadata has the `first_id`. Traces and
     /// the order of fields don't count. With `answered` or `first_wins`, no fields are compared.
     #[prost(string, tag = "8")]
@@ -3414,7 +3423,7 @@ pub struct ScheduleRequest {
     #[prost(bool, tag = "9")]
     pub replace: bool,
     /// With `replace`: the entry is due at most this long after the first of the calls that have replaced each
-    /// other. 0 is no limit. Needs format 18.
+    /// other. 0 is no limit.
     #[prost(uint64, tag = "11")]
     pub wait_ms_max: u64,
     /// Who schedules the entry, and the producer's id for this request. Both or none, and only without a name or
@@ -4599,7 +4608,7 @@ pub mod streams_client {
         }
         /// Removes entries, their results and reasons in every group, and the stream's dead letters and scheduled
         /// entries that match. Unfinished jobs end as cancelled. Each call does a part: repeat it with
-        /// `next_page_token` until that is empty, and add up the counts. May be repeated safely. It needs format 18.
+        /// `next_page_token` until that is empty, and add up the counts. May be repeated safely.
         pub async fn erase(
             &mut self,
             request: impl tonic::IntoRequest<super::EraseRequest>,
@@ -4951,7 +4960,7 @@ pub mod streams_server {
         >;
         /// Removes entries, their results and reasons in every group, and the stream's dead letters and scheduled
         /// entries that match. Unfinished jobs end as cancelled. Each call does a part: repeat it with
-        /// `next_page_token` until that is empty, and add up the counts. May be repeated safely. It needs format 18.
+        /// `next_page_token` until that is empty, and add up the counts. May be repeated safely.
         async fn erase(
             &self,
             request: tonic::Request<super::EraseRequest>,
@@ -6702,7 +6711,7 @@ pub struct JobWait {
     /// Required.
     #[prost(message, optional, tag = "6")]
     pub id: ::core::option::Option<EntryId>,
-    /// The wait also ends when the job has another `version` than this. Needs format 18.
+    /// The wait also ends when the job has another `version` than this.
     #[prost(uint64, optional, tag = "7")]
     pub seen_version: ::core::option::Option<u64>,
 }
@@ -8596,8 +8605,7 @@ pub mod cluster_client {
             self.inner.unary(req, path, codec).await
         }
         /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
-        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
-        /// format 18.
+        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed.
         pub async fn vacuum(
             &mut self,
             request: impl tonic::IntoRequest<super::VacuumRequest>,
@@ -9061,8 +9069,7 @@ pub mod cluster_server {
             tonic::Status,
         >;
         /// Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
-        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
-        /// format 18.
+        /// Repeat the call a few times a second, at any node, until `done` is set or a node has failed.
         async fn vacuum(
             &self,
             request: tonic::Request<super::VacuumRequest>,

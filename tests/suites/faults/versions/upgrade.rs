@@ -18,7 +18,7 @@ use weir_client::{AppendAll, Conditions};
 use crate::versions::released::{RELEASES, Stored, sampled_releases};
 
 /// Requests that the previous release couldn't apply, in an order in which they succeed for the group of [`with_newest`].
-const NEWER: [&str; 1] = ["XGROUP SETPOLICY newest g NOPROTECT"];
+const NEWER: [&str; 1] = ["XGROUP COMPLETE newest g ann 1-0 result"];
 
 #[test]
 #[ignore = "needs Python and libfaketime"]

@@ -333,8 +333,7 @@ class ClusterServicer(object):
 
     def Vacuum(self, request, context):
         """Removes the bytes of erased, deleted and trimmed data from the files of all nodes, one node at a time.
-        Repeat the call a few times a second, at any node, until `done` is set or a node has failed. It needs
-        format 18.
+        Repeat the call a few times a second, at any node, until `done` is set or a node has failed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -856,9 +856,11 @@ class CancelJobsRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., stream_bytes: _Optional[bytes] = ..., group: _Optional[str] = ..., group_bytes: _Optional[bytes] = ..., selection: _Optional[_Union[Selection, _Mapping]] = ..., reason: _Optional[str] = ..., dry_run: bool = ..., page_token: _Optional[bytes] = ...) -> None: ...
 
 class CancelJobsResponse(_message.Message):
-    __slots__ = ("cancelled", "next_page_token")
+    __slots__ = ("cancelled", "next_page_token", "first_page_token")
     CANCELLED_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    FIRST_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     cancelled: int
     next_page_token: bytes
-    def __init__(self, cancelled: _Optional[int] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
+    first_page_token: bytes
+    def __init__(self, cancelled: _Optional[int] = ..., next_page_token: _Optional[bytes] = ..., first_page_token: _Optional[bytes] = ...) -> None: ...

@@ -323,7 +323,9 @@ class GroupsServicer(object):
 
     def CancelJobs(self, request, context):
         """Cancels the jobs that a selection matches. One call is one bounded step, as in `ListJobs`, and
-        also needs its permissions. The steps end at the last id that existed at the first one.
+        also needs its permissions. The steps end at the last id that existed at the first one. A scheduled match
+        is unscheduled if it doesn't repeat, the stream has no other group, and the user may unschedule.
+        Otherwise the call fails with the reason `STILL_SCHEDULED`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

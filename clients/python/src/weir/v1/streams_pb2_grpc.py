@@ -277,7 +277,7 @@ class StreamsServicer(object):
     def Erase(self, request, context):
         """Removes entries, their results and reasons in every group, and the stream's dead letters and scheduled
         entries that match. Unfinished jobs end as cancelled. Each call does a part: repeat it with
-        `next_page_token` until that is empty, and add up the counts. May be repeated safely. It needs format 18.
+        `next_page_token` until that is empty, and add up the counts. May be repeated safely.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

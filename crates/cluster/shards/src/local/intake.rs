@@ -17,7 +17,7 @@ use shard_api::{
     ReplySender, SendState, Turn,
 };
 use streams::ReplySize;
-use streams::command::{Command, DeliveryCommand, GroupCommand};
+use streams::command::{Command, DeliveryCommand};
 use streams::error::Refusal;
 use streams::query::Query;
 use streams::reply::{Entry, Reply};
@@ -276,14 +276,11 @@ impl Intake {
         }
     }
 
-    /// Checks the format that a command needs. A patch of a policy first loses the options that it only clears, and
-    /// that the format lacks.
+    /// Checks the format that a command needs. A command that is too new first loses the parts that it can do without.
     fn fit_format(&self, command: &mut Command) -> Result<(), ProposeError> {
         let checked = self.groups.check_format(command.feature());
-        if let Err(ProposeError::NeedsFormat { used, .. }) = checked
-            && let Command::Group(GroupCommand::UpdatePolicy { patch, .. }) = command
-        {
-            patch.fit(used);
+        if let Err(ProposeError::NeedsFormat { used, .. }) = checked {
+            command.fit(used);
             return self.groups.check_format(command.feature());
         }
         checked

@@ -15,6 +15,7 @@ use crate::protocol::error::SyntaxError;
 
 const STATE_FORM: &str =
     "XGROUP STATE <key> <group> <id>|IDMP <producer> <request-id> [SEEN <version>] [BLOCK <ms>]";
+const COMPLETE_FORM: &str = "XGROUP COMPLETE <key> <group> [<consumer>] <id> <result>";
 const CANCEL_FORM: &str =
     "XGROUP CANCEL <key> <group> <id>|IDMP <producer> <request-id> [REASON <text>]";
 
@@ -50,11 +51,23 @@ pub(crate) fn save(args: Args<'_>) -> Result<Command, SyntaxError> {
 }
 
 pub(crate) fn complete(args: Args<'_>) -> Result<Command, SyntaxError> {
-    Ok(Command::Settlement(SettlementCommand::Complete {
-        key: args[2].clone(),
-        group: args[3].clone(),
-        id: id(&args[4])?,
-        result: JobResult::of(args[5].clone()),
+    let key = args[2].clone();
+    let group = args[3].clone();
+    Ok(Command::Settlement(match &args[4..] {
+        [job, result] => SettlementCommand::Complete {
+            key,
+            group,
+            id: id(job)?,
+            result: JobResult::of(result.clone()),
+        },
+        [consumer, job, result] => SettlementCommand::CompleteOwn {
+            key,
+            group,
+            consumer: consumer.clone(),
+            id: id(job)?,
+            result: JobResult::of(result.clone()),
+        },
+        _ => return Err(SyntaxError::Syntax.with_form(COMPLETE_FORM)),
     }))
 }
 

@@ -3,7 +3,7 @@
 
 use base::EntryId;
 use bytes::Bytes;
-use streams::jobs::JobState;
+use streams::jobs::StateKind;
 use streams::limits::ITEMS_MAX;
 use streams::policy::RedriveOptions;
 
@@ -26,7 +26,7 @@ pub struct SelectionRequest {
 
 #[derive(Debug, Default)]
 pub struct StatedSelection {
-    pub state: Option<&'static str>,
+    pub state: Option<StateKind>,
     pub having: Option<Bytes>,
     pub containing: Option<Bytes>,
     pub ids: Option<(EntryId, EntryId)>,
@@ -84,7 +84,7 @@ impl StatedSelection {
                 return Ok(2);
             }
             [name, ..] if is_word(option, "STATE") => {
-                let state = JobState::name_like(name);
+                let state = StateKind::named(name);
                 set_once("STATE", &mut self.state, state.ok_or(SyntaxError::NoSuchState)?)?
             }
             // A condition that is empty by a slip would leave a wider selection than was meant.

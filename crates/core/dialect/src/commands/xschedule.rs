@@ -46,7 +46,7 @@ pub(crate) fn schedule(args: Args<'_>) -> Result<Command, SyntaxError> {
 fn with_options_of_clients(args: Args<'_>) -> Result<Option<Command>, SyntaxError> {
     let (naming, fields) = match &args[4..] {
         [option, producer, request_id, fields @ ..] if option == "IDMP" => {
-            (Naming::Request(request(producer, request_id)?.scheduled_name), fields)
+            (Naming::SharedRequest(request(producer, request_id)?.into()), fields)
         }
         rest => match naming(&args[2], rest) {
             Ok((Naming::Replacing(name), [option, ms, fields @ ..])) if option == "MAXWAIT" => {

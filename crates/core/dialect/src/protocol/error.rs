@@ -356,7 +356,7 @@ pub enum SyntaxError {
     ReplaceWithoutName,
     #[error("ERR a saved value may have at most {most} bytes, and this one has {0}", most = streams::limits::SAVED_BYTES_MAX)]
     SavedTooLarge(usize),
-    #[error("ERR STATE must be one of {}", streams::jobs::JobState::NAMES.join(", "))]
+    #[error("ERR STATE must be one of {}", streams::jobs::StateKind::names())]
     NoSuchState,
     #[error("ERR NOOVERLAP needs EVERY or CRON, and stands behind NAME <name> [REPLACE]")]
     NoOverlapMisplaced,

@@ -83,6 +83,18 @@ pub fn refusal_text(refusal: &Refusal) -> Cow<'static, str> {
                 "ERR the job is still scheduled; remove it with XUNSCHEDULE and the name {name}"
             ));
         }
+        Refusal::LettersUnindexed => {
+            "TRYAGAIN the dead letters are still being indexed; try again in a moment"
+        }
+        Refusal::TooManyLinks => {
+            "ERR this would strand dead letters, since no further stream can be tied to them; redrive or delete them first"
+        }
+        Refusal::RequestIdOfOtherKind => {
+            "ERR an append has used this request id; give the scheduled entry an id of its own"
+        }
+        Refusal::RequestRepeats => {
+            "ERR this name is that of a request id, whose entry can neither repeat nor have MAXWAIT"
+        }
         Refusal::ScheduledDiffers => {
             "ERR a different entry is scheduled under this name or request id; add REPLACE to replace a named one"
         }

@@ -100,6 +100,7 @@ pub fn write(
         | Reply::KeysAhead(_)
         | Reply::Crons(_)
         | Reply::Erased(_)
+        | Reply::Whereabouts(_)
         | Reply::Forecast(_)
         | Reply::PendingPage(_) => out.null(),
         Reply::Resolved(reply) => return write(out, reply, form),

@@ -126,10 +126,10 @@ static XGROUP: &[Row] = &[
         &doc(DocGroup::Stream, ONLY_WEIR, "O(N) in the number of examined entries, up to 20,000",
             "Cancels the next jobs that a selection matches. Returns a cursor for the next call or nil, and how many it has cancelled. With DRYRUN it only counts.")
             .with_syntax("<key> <group> [STATE <state>] [HAVING <field>[=<value>]] [CONTAINING <text>] [RANGE <start> <end>] [AFTER <cursor>] [REASON <text>] [DRYRUN]")),
-    row("COMPLETE", 6, At(2), NONE, Write(xgroup_jobs::complete),
+    row("COMPLETE", -6, At(2), NONE, Write(xgroup_jobs::complete),
         &doc(DocGroup::Stream, ONLY_WEIR, "O(log N) in the number of the group's outcomes",
-            "Acknowledges one entry, as XACK does. A group with KEEPOUTCOMES keeps the result.")
-            .with_syntax("<key> <group> <id> <result>")),
+            "Acknowledges one entry, as XACK does. A group with KEEPOUTCOMES keeps the result. With a consumer, only if that still owns the entry.")
+            .with_syntax("<key> <group> [<consumer>] <id> <result>")),
     row("CREATE", -5, At(2), OOM, Write(xgroup::create),
         &doc(DocGroup::Stream, "5.0.0", "O(1)", "Creates a group that reads from an id on, or from the end with $.")
             .with_syntax("<key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <count>]")),

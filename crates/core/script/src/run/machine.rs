@@ -27,6 +27,7 @@ const BAD_WORD: &str = "ERR Lua redis lib command arguments must be strings or i
 pub(super) enum Pause {
     Command(Vec<Bytes>, OnError),
     End(Value),
+    Failed(Bytes),
     OverLimit(Bytes),
 }
 
@@ -315,7 +316,7 @@ impl<'a> Machine<'a> {
         })?;
         let place = format!(" script: on @user_script:{}.", self.line);
         let error = [&message, place.as_bytes()].concat().into();
-        Some(if is_limit { Pause::OverLimit(error) } else { Pause::End(Value::Error(error)) })
+        Some(if is_limit { Pause::OverLimit(error) } else { Pause::Failed(error) })
     }
 
     /// Unwinds to the innermost `pcall` and returns `None`. If there is no `pcall`, returns the error's code

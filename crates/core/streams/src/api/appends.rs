@@ -136,6 +136,10 @@ impl Appends {
         &self.options
     }
 
+    pub(crate) fn producers_mut(&mut self) -> impl Iterator<Item = &mut Producer> {
+        self.options.iter_mut().flat_map(|it| &mut it.producer)
+    }
+
     /// The options of the append at index `at`.
     pub(crate) fn options_at(&self, at: usize) -> &AddOptions {
         static PLAIN: AddOptions = AddOptions { trim: None, producer: None, is_damaged: false };

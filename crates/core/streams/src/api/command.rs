@@ -12,6 +12,7 @@ mod arguments;
 pub(crate) mod costs;
 pub(crate) mod demands;
 mod families;
+mod fit;
 mod legacy;
 pub(crate) mod properties;
 mod table;
@@ -19,7 +20,7 @@ mod table;
 pub use add_multi::{AddMulti, MultiError};
 pub use arguments::{
     Add, AddAll, AddId, AutoClaim, Claim, Delivered, GroupStart, Keep, Nack, NackMode, Producer,
-    References, Trim,
+    References, Terms, Trim,
 };
 pub use families::{
     CollectionCommand, DeliveryCommand, GroupCommand, KeyCommand, ScheduleCommand,

@@ -10,6 +10,8 @@ use super::texts::Texts;
 /// The fields of a trace. A repeat of a request is part of another trace, or of another span.
 const TRACE_FIELDS: [&[u8]; 2] = [b"traceparent", b"tracestate"];
 
+const TIME_BITS: u64 = (1 << 24) - 1;
+
 /// A hash of some entries in their order. It ignores traces, and the order of each entry's fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ContentHash(pub(crate) NonZeroU64);
@@ -23,6 +25,23 @@ impl ContentHash {
         };
         let chain = |before, fields| xxh3_64_with_seed(&of_entry(fields).to_le_bytes(), before);
         Self(NonZeroU64::new(entries.into_iter().fold(0, chain)).unwrap_or(NonZeroU64::MIN))
+    }
+
+    /// The hash of a scheduled entry. Its lowest bits stand for the due time, which not every repeat states.
+    pub(crate) fn of_scheduled(fields: &Texts, due_ms: u64) -> Self {
+        let bits =
+            Self::of([fields]).0.get() & !TIME_BITS | xxh3_64(&due_ms.to_le_bytes()) & TIME_BITS;
+        Self(NonZeroU64::new(bits).unwrap_or(NonZeroU64::MIN))
+    }
+
+    /// Whether this is the hash of a scheduled entry with these fields and, if it is stated, this due time. Earlier rules
+    /// have hashed the fields alone.
+    pub(crate) fn is_of_scheduled(self, fields: &Texts, due_ms: Option<u64>) -> bool {
+        let of_fields = Self::of([fields]);
+        match due_ms {
+            Some(due_ms) => self == of_fields || self == Self::of_scheduled(fields, due_ms),
+            None => (self.0.get() ^ of_fields.0.get()) & !TIME_BITS == 0,
+        }
     }
 }
 

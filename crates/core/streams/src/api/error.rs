@@ -82,6 +82,14 @@ pub enum Refusal {
     DeadlineBesideNewest,
     /// The job that is to be cancelled is still scheduled under this name.
     StillScheduled { name: Bytes },
+    /// The command needs all dead letters of a stream, and the leader has yet to index some. It may be repeated.
+    LettersUnindexed,
+    /// A stream or a dead-letter stream can remember no further name, so the command would strand dead letters.
+    TooManyLinks,
+    /// An append has the request id of a scheduled entry, or a scheduled entry that of an append.
+    RequestIdOfOtherKind,
+    /// An entry with a request id is to be replaced by one that repeats, or that has a longest wait.
+    RequestRepeats,
     /// The stream remembers the request id of an append from a request with other entries. That request has added
     /// `entries_count` entries, from `first_id` on.
     RequestIdReused { first_id: EntryId, entries_count: u64 },
@@ -181,15 +189,24 @@ impl ScriptRefusal {
     }
 }
 
+impl StringRefusal {
+    fn is_limit(&self) -> bool {
+        match self {
+            Self::TooLong | Self::Full => true,
+            Self::NotInteger | Self::Overflow | Self::ConditionOnStream => false,
+        }
+    }
+}
+
 impl Refusal {
     /// Whether the refusal is caused by a limit that Weir has and Redis doesn't. Such a refusal ends a
     /// transaction or script.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn is_limit(&self) -> bool {
-        use StringRefusal as String;
         match self {
             Self::Script(refusal) => refusal.is_limit(),
             Self::Collection(refusal) => refusal.is_limit(),
+            Self::String(refusal) => refusal.is_limit(),
             Self::TooBigToCopy
             | Self::TransactionReadsTooMuch
             | Self::ReadTooLarge
@@ -206,10 +223,10 @@ impl Refusal {
             | Self::ScheduledNameInvalid
             | Self::ScheduledTooFarAhead
             | Self::TooManyCancelled
+            | Self::TooManyLinks
             | Self::RedriveTooLarge
             | Self::DeletionTooWide
-            | Self::TooMuchWork
-            | Self::String(String::TooLong | String::Full) => true,
+            | Self::TooMuchWork => true,
             Self::IdNotAbove
             | Self::ClockAhead
             | Self::IdsExhausted
@@ -240,6 +257,9 @@ impl Refusal {
             | Self::ProtectBesideNoProtect
             | Self::DeadlineBesideNewest
             | Self::StillScheduled { .. }
+            | Self::LettersUnindexed
+            | Self::RequestIdOfOtherKind
+            | Self::RequestRepeats
             | Self::RequestIdReused { .. }
             | Self::ScheduledDiffers
             | Self::PolicyIncomplete(_)
@@ -247,7 +267,6 @@ impl Refusal {
             | Self::RedriveNeedsPolicy { .. }
             | Self::IdsAreNoTimes
             | Self::WrongType
-            | Self::String(String::NotInteger | String::Overflow | String::ConditionOnStream)
             | Self::Overtaken
             | Self::OutOfTurn
             | Self::Misplaced
@@ -264,6 +283,8 @@ impl Refusal {
                 | Self::PartlyRepeated
                 | Self::RequestIdReused { .. }
                 | Self::ScheduledDiffers
+                | Self::RequestIdOfOtherKind
+                | Self::RequestRepeats
         )
     }
 
@@ -353,6 +374,9 @@ pub fn too_many_ids_text(node: NodeId) -> String {
 
 /// The explanation of [`Refusal::RequestIdReused`] on every port.
 pub fn request_id_reused_text(first_id: EntryId, entries_count: u64) -> String {
+    if first_id == EntryId::MIN {
+        return "this request id has already scheduled a job, which was removed, and this request differs; give it an id of its own".into();
+    }
     let entries = match entries_count {
         1 => format!("the entry {first_id}"),
         count => format!("{count} entries from {first_id} on"),

@@ -48,3 +48,9 @@ pub struct BlockKey {
     pub stream: StreamNumber,
     pub block: BlockNumber,
 }
+
+/// Parses an id that Weir has written into a field, such as `weir-id`.
+pub(crate) fn parse_id(text: &[u8]) -> Option<base::EntryId> {
+    let (ms, seq) = str::from_utf8(text).ok()?.split_once('-')?;
+    Some(base::EntryId::new(ms.parse().ok()?, seq.parse().ok()?))
+}

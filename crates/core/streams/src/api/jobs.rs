@@ -1,5 +1,7 @@
 //! The state of a *job*, which is one entry as one group sees it, and how a job has ended.
 
+use std::collections::BTreeMap;
+
 use base::EntryId;
 use bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
@@ -130,37 +132,88 @@ pub enum JobState {
     Unknown,
 }
 
-impl JobState {
-    /// The names of the states that a job with an entry can have.
-    pub const NAMES: [&str; 8] =
-        ["waiting", "running", "retrying", "parked", "done", "dead", "cancelled", "unknown"];
+/// A [`JobState`] without its details, by which jobs are selected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StateKind {
+    Scheduled,
+    Waiting,
+    Running,
+    Retrying,
+    Parked,
+    Done,
+    Dead,
+    Cancelled,
+    Unknown,
+}
 
-    /// Those of [`JobState::NAMES`] in which a job has yet to end.
-    pub const OPEN_NAMES: [&str; 4] = ["waiting", "running", "retrying", "parked"];
+impl StateKind {
+    /// In the order of the numbers by which they are encoded.
+    pub const ALL: [Self; 9] = [
+        Self::Scheduled,
+        Self::Waiting,
+        Self::Running,
+        Self::Retrying,
+        Self::Parked,
+        Self::Done,
+        Self::Dead,
+        Self::Cancelled,
+        Self::Unknown,
+    ];
 
-    /// The one of [`JobState::NAMES`] that a client has written, in any case.
-    pub fn name_like(word: &[u8]) -> Option<&'static str> {
-        Self::NAMES.into_iter().find(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+    /// The state whose name a client has written, in any case.
+    pub fn named(word: &[u8]) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| word.eq_ignore_ascii_case(it.name().as_bytes()))
     }
 
-    /// The word in replies.
-    pub fn name(&self) -> &'static str {
+    /// All names, for the message that refuses another word.
+    pub fn names() -> String {
+        Self::ALL.map(Self::name).join(", ")
+    }
+
+    /// The word in requests and replies. The version of a job is a hash of it.
+    pub fn name(self) -> &'static str {
         match self {
-            Self::Scheduled { .. } => "scheduled",
-            Self::Waiting(_) => "waiting",
-            Self::Running { .. } => "running",
-            Self::Retrying { .. } | Self::Snoozed { .. } => "retrying",
-            Self::Parked { .. } => "parked",
-            Self::Ended { end: End::Done(_), .. } => "done",
-            Self::Ended { end: End::Dead { .. }, .. } => "dead",
-            Self::Ended { end: End::Cancelled { .. }, .. } => "cancelled",
+            Self::Scheduled => "scheduled",
+            Self::Waiting => "waiting",
+            Self::Running => "running",
+            Self::Retrying => "retrying",
+            Self::Parked => "parked",
+            Self::Done => "done",
+            Self::Dead => "dead",
+            Self::Cancelled => "cancelled",
             Self::Unknown => "unknown",
         }
     }
 
+    /// Whether a job in this state has yet to end.
+    pub fn is_open(self) -> bool {
+        !matches!(self, Self::Done | Self::Dead | Self::Cancelled | Self::Unknown)
+    }
+}
+
+impl JobState {
+    pub fn kind(&self) -> StateKind {
+        match self {
+            Self::Scheduled { .. } => StateKind::Scheduled,
+            Self::Waiting(_) => StateKind::Waiting,
+            Self::Running { .. } => StateKind::Running,
+            Self::Retrying { .. } | Self::Snoozed { .. } => StateKind::Retrying,
+            Self::Parked { .. } => StateKind::Parked,
+            Self::Ended { end: End::Done(_), .. } => StateKind::Done,
+            Self::Ended { end: End::Dead { .. }, .. } => StateKind::Dead,
+            Self::Ended { end: End::Cancelled { .. }, .. } => StateKind::Cancelled,
+            Self::Unknown => StateKind::Unknown,
+        }
+    }
+
+    /// The word in replies.
+    pub fn name(&self) -> &'static str {
+        self.kind().name()
+    }
+
     /// Whether the job has yet to end.
     pub fn is_open(&self) -> bool {
-        !matches!(self, Self::Ended { .. } | Self::Unknown)
+        self.kind().is_open()
     }
 
     pub(crate) fn is_cancelled(&self) -> bool {
@@ -190,15 +243,22 @@ pub struct JobStates {
     pub keeps_outcomes: bool,
     /// One for each state. There are none in the reply to a cancellation.
     pub progress: Vec<Progress>,
+    /// For each id whose job goes on in a copy, that id and the copy's.
+    pub copies: Vec<(EntryId, EntryId)>,
 }
 
 impl JobStates {
     /// The jobs with these ids, for which the states were requested.
     pub fn into_jobs(self, ids: impl IntoIterator<Item = EntryId>) -> impl Iterator<Item = Job> {
-        let Self { states, keeps_outcomes, progress } = self;
+        let Self { states, keeps_outcomes, progress, copies } = self;
+        let copies = BTreeMap::from_iter(copies);
         let progress = progress.into_iter().chain(std::iter::repeat(Progress::default()));
-        let job =
-            move |((state, id), progress)| Job { id: Some(id), state, keeps_outcomes, progress };
+        let job = move |((state, id), progress)| Job {
+            id: copies.get(&id).copied().or(Some(id)),
+            state,
+            keeps_outcomes,
+            progress,
+        };
         states.into_iter().zip(ids).zip(progress).map(job)
     }
 
@@ -227,7 +287,7 @@ impl Progress {
 /// All that a group knows of one job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Job {
-    /// `None` while the job is scheduled, and for a request id that the stream doesn't remember.
+    /// That of the job's newest entry. `None` while the job is scheduled, and for a request id that the stream doesn't remember.
     pub id: Option<EntryId>,
     pub state: JobState,
     /// As [`JobStates::keeps_outcomes`].
@@ -281,6 +341,17 @@ impl JobRequest {
         let hash = xxh3_128_with_seed(&id, xxh3_64(&producer));
         Self { producer, id, scheduled_name: format!("request-{hash:032x}").into() }
     }
+}
+
+/// Ends many jobs of a group by one command, each only if it is still in the state for which it was chosen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CancelMany {
+    pub key: Bytes,
+    pub group: Bytes,
+    pub ids: Vec<EntryId>,
+    /// `None` is any state in which a job has yet to end.
+    pub state: Option<StateKind>,
+    pub reason: Bytes,
 }
 
 /// A value that a worker saves for its job.

@@ -145,7 +145,7 @@ pub const LARGE_SCRIPT_BYTES: u64 = 32 << 10;
 /// bytes. The threshold is far below the transaction's limits, because the size is only an estimate.
 pub const LARGE_TRANSACTION_BYTES: u64 = 1 << 20;
 
-/// The most items, such as pending entries, that a savepoint copies: up to 0.1 s of work.
+/// The most items, such as consumers, that a savepoint copies: up to 0.1 s of work.
 pub const SAVED_ITEMS_MAX: u64 = 250_000;
 
 /// The most deliveries, settlements or ids in a message, entries in an atomic append, and items in a
@@ -158,6 +158,9 @@ pub const PENDING_LIMIT_MAX: u64 = 1_000_000_000;
 /// The most items that the savepoint of even a small script may copy once the script removes elements
 /// from a collection, since it may be moving jobs. The copy takes less time than the script's commit.
 pub const SAVED_ITEMS_FEW: u64 = 2000;
+
+/// The most items that a savepoint copies of a list that it shares with its stream.
+pub(crate) const SAVED_LEAF_ITEMS: u64 = 512;
 
 /// The bytes charged for each item that a savepoint copies, on the scale of [`SCRIPT_STEP_BYTES`].
 pub const SAVED_ITEM_BYTES: u64 = 32;
@@ -291,10 +294,10 @@ pub const EXPIRED_OUTCOMES_MAX: usize = 2000;
 /// A reply lists the state of no further job once its results and reasons have this many bytes.
 pub const JOB_STATES_BYTES: usize = 1 << 20;
 
-/// The most dead letters that a cancellation searches for that of its job, and the most bytes of their blocks: a few
+/// The most dead letters without references that one search examines, and the most bytes of their blocks: a few
 /// milliseconds of work.
-pub const CANCEL_LETTERS_MAX: u64 = 10_000;
-pub const CANCEL_LETTERS_BYTES_MAX: u64 = 4 << 20;
+pub const SEARCHED_LETTERS_MAX: u64 = 10_000;
+pub const SEARCHED_LETTERS_BYTES_MAX: u64 = 4 << 20;
 
 /// The most cancelled jobs that a group has yet to pass. Each takes some 30 bytes of memory.
 pub const CANCELLED_AHEAD_MAX: usize = 1 << 20;
@@ -449,3 +452,15 @@ pub const WORKER_SILENT_MS_MAX: u64 = 5000;
 
 /// The most consumers that are examined to tell whether a group has a worker. Any further one might be a worker.
 pub const EXAMINED_CONSUMERS_MAX: usize = 10_000;
+
+/// The most dead-letter streams with letters that a stream remembers beside those that its groups name. A question about a
+/// dead job looks into each.
+pub const FORMER_STREAMS_MAX: usize = 64;
+
+/// The most bytes of stream names in each list that ties a dead-letter stream to the streams of its letters. A checkpoint
+/// writes these lists whenever the stream has changed.
+pub(crate) const LINKED_NAMES_BYTES_MAX: usize = 64 << 10;
+
+/// The most entries that one step adds to the index of a dead-letter stream, and the most references that one step of a sweep examines.
+/// Each may rewrite a page.
+pub(crate) const LINK_STEP_MAX: usize = 1000;

@@ -84,6 +84,9 @@ pub enum Query {
     Erasure(Erasure),
     /// The next results whose entries the stream no longer has.
     OrphanedResults { key: Bytes, from: ResultsPosition },
+    /// Where the jobs of a group are, or those of all groups. `ids` name jobs of the group whose dead letters are wanted. The reply
+    /// is nil until the shard has switched to the rules that link letters.
+    Whereabouts { key: Bytes, group: Option<Bytes>, ids: Vec<EntryId> },
     /// What a change of limits would remove from a stream.
     Forecast { key: Bytes, assumption: Box<Assumption> },
     /// GET, STRLEN and DIGEST.

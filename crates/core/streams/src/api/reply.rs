@@ -17,6 +17,7 @@ use super::forecast::Forecast;
 use super::id::StreamNumber;
 use super::jobs::{Job, JobStates};
 use super::key::KeyType;
+use super::letters::Whereabouts;
 use super::long_range::RangeRest;
 use super::policy::{Due, Policy, Redriven, Retention};
 use super::read::{ReadFrom, ReadGroup};
@@ -111,6 +112,8 @@ pub enum Reply<E> {
     Job(Box<Job>),
     /// The result of a step of an erasure, or of a query for one.
     Erased(Box<Erased>),
+    /// Where the jobs of a group are.
+    Whereabouts(Box<Whereabouts>),
     /// What a change of limits would remove.
     Forecast(Box<Forecast>),
     /// TYPE; `None` if the key doesn't exist.
@@ -364,7 +367,7 @@ pub struct StreamStatus {
 pub struct GroupStatus {
     pub info: GroupInfo,
     pub policy: Option<Policy>,
-    /// The length of the dead-letter stream.
+    /// The length of the dead-letter stream, and of those that the stream has used earlier.
     pub dead_letters_count: u64,
     /// Whether the dead-letter key has another type or is being restored, so that the group can't give
     /// entries up.

@@ -68,6 +68,7 @@ impl<E> Reply<E> {
             | Self::Jobs(_)
             | Self::Job(_)
             | Self::Erased(_)
+            | Self::Whereabouts(_)
             | Self::Forecast(_)
             | Self::KeysAhead(_)
             | Self::Script(_)
@@ -114,6 +115,7 @@ impl<E> Reply<E> {
             Self::Crons(crons) => crons.iter().map(|it| ITEM_BYTES + it.bytes()).sum(),
             Self::Reasons(list) => named_items(list.iter().map(|(_, reason)| reason)),
             Self::Erased(erased) => erased_bytes(erased),
+            Self::Whereabouts(found) => ITEM_BYTES + found.names_bytes(),
             Self::Forecast(forecast) => forecast.defaults.as_ref().map_or(0, |it| it.prefix.len()),
             Self::Jobs(jobs) => jobs.states.len() * ITEM_BYTES + jobs.text_bytes(),
             Self::Job(job) => ITEM_BYTES + job.text_bytes(),
@@ -171,6 +173,7 @@ impl<E> Reply<E> {
             Self::PendingPage(lines) => lines.len() * LARGE_RECORD_BYTES,
             Self::Consumers(consumers) => consumers.len() * RECORD_BYTES,
             Self::Erased(erased) => erased.ids.len() * ITEM_BYTES,
+            Self::Whereabouts(found) => found.records_count() * RECORD_BYTES,
             Self::Forecast(_) => LARGE_RECORD_BYTES,
             Self::Jobs(jobs) => (jobs.states.len() + jobs.progress.len()) * RECORD_BYTES,
             Self::Job(_) => 2 * RECORD_BYTES,
@@ -303,6 +306,7 @@ fn group_bytes(group: &GroupFullInfo) -> usize {
     named_items(pending.chain(consumers).chain([&group.info.name]))
 }
 
+#[expect(clippy::too_many_lines, reason = "a table that names each refusal")]
 fn refusal_bytes(refusal: &Refusal) -> usize {
     match refusal {
         Refusal::NoGroupForRead { key, group }
@@ -322,6 +326,10 @@ fn refusal_bytes(refusal: &Refusal) -> usize {
         | Refusal::ProtectBesideNoProtect
         | Refusal::DeadlineBesideNewest
         | Refusal::RequestIdReused { .. }
+        | Refusal::LettersUnindexed
+        | Refusal::TooManyLinks
+        | Refusal::RequestIdOfOtherKind
+        | Refusal::RequestRepeats
         | Refusal::ScheduledDiffers
         | Refusal::IdsExhausted
         | Refusal::NoKey

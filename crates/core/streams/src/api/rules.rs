@@ -187,11 +187,31 @@ pub enum Behaviour {
     /// Groups mark the jobs that have begun before or have saved values. A dead letter carries such a value, and the
     /// state of a job has a version.
     MarkedJobs,
+    /// A stream remembers its dead-letter streams, and those index their letters and follow its renamings. So a job is dead for as
+    /// long as it has a letter.
+    LinkedLetters,
+    /// If a redrive appends a job again, the copy is marked, and the job's earlier ids still name it.
+    MarkedCopies,
+    /// A request id makes one job, whether by an append or by a schedule, and names all jobs of an atomic append for a cancellation.
+    OneJobPerRequest,
+    /// XGROUP COMPLETE without a consumer drops the result of a job that another worker may have had.
+    DoubtfulResultsDropped,
+    /// NEWESTWINS replaces no job whose value is empty or `null`.
+    UnsetValuesStay,
+    /// With FAIRBY, a read with NOACK goes past the retries that it can't take.
+    NoAckPassesRetries,
+    /// A failed condition that a script doesn't catch undoes the script, and a time too far ahead refuses a transaction at its start.
+    RefusalsUndo,
+    /// The items that a savepoint shares with its stream don't count against its limit.
+    SharedSavepoints,
+    /// A blocked job whose entry was removed is unknown at once, and not only when its turn comes.
+    RemovedJobsAreUnknown,
 }
 
 impl Behaviour {
     /// The first rules that have the behaviour.
     #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "a table that names each behaviour")]
     const fn since(self) -> Rules {
         match self {
             Self::PolicyOnEveryPath
@@ -262,6 +282,15 @@ impl Behaviour {
             | Self::BlankCopies
             | Self::DefaultBackoff
             | Self::MarkedJobs => Rules::V18,
+            Self::LinkedLetters
+            | Self::MarkedCopies
+            | Self::OneJobPerRequest
+            | Self::DoubtfulResultsDropped
+            | Self::UnsetValuesStay
+            | Self::NoAckPassesRetries
+            | Self::RefusalsUndo
+            | Self::SharedSavepoints
+            | Self::RemovedJobsAreUnknown => Rules::V19,
         }
     }
 }

@@ -2,11 +2,14 @@
 
 use std::ops::Range;
 
-use base::EntryId;
+use base::{EntryId, Feature};
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::error::Refusal;
 use super::id::StreamNumber;
+use super::jobs::JobRequest;
+use super::limits::SCHEDULED_AHEAD_MS_MAX;
 use super::texts::Texts;
 
 /// XSCHEDULE. The reply is the entry's name, as a text. A missing stream is created.
@@ -100,6 +103,20 @@ const UNIX_SECONDS: Range<u64> = 1_000_000_000..100_000_000_000;
 pub struct DueTimeInSeconds;
 
 impl When {
+    /// When an entry that is scheduled at `now_ms` is first due.
+    pub(crate) fn due_ms(&self, now_ms: u64) -> Result<u64, Refusal> {
+        let due_ms = match self {
+            Self::InMs(ms) | Self::EveryMs(ms) => now_ms.saturating_add(*ms),
+            Self::AtMs(ms) => *ms,
+            Self::Cron(time) => time.next_ms.ok_or(Refusal::CronWithoutTime)?,
+        };
+        if due_ms.saturating_sub(now_ms) <= SCHEDULED_AHEAD_MS_MAX {
+            Ok(due_ms)
+        } else {
+            Err(Refusal::ScheduledTooFarAhead)
+        }
+    }
+
     /// Rejects an AT time that looks like Unix seconds. Every client protocol makes this check; the
     /// shard checks how far ahead the entry is due.
     pub fn check(&self) -> Result<(), DueTimeInSeconds> {
@@ -135,6 +152,8 @@ pub enum Naming {
     /// As [`Naming::Given`], and the name is a request id: the stream remembers the name once the entry
     /// is appended, and drops new entries with this name for as long as it remembers the name.
     Request(Bytes),
+    /// As `Request`, but it is also refused if an append has used the request id.
+    SharedRequest(Box<JobRequest>),
 }
 
 /// An entry that is not due yet.
@@ -162,7 +181,15 @@ pub struct ScheduledPage {
 impl Schedule {
     /// The size of the command's key, and of the scheduled entry's name and fields.
     pub fn bytes(&self) -> usize {
-        self.key.len() + self.naming.name().map_or(0, Bytes::len) + self.fields.encoded_bytes()
+        let of_request = if let Naming::SharedRequest(it) = &self.naming {
+            it.producer.len() + it.id.len()
+        } else {
+            0
+        };
+        self.key.len()
+            + self.naming.name().map_or(0, Bytes::len)
+            + of_request
+            + self.fields.encoded_bytes()
     }
 }
 
@@ -175,7 +202,22 @@ impl Naming {
             | Self::Replacing(name)
             | Self::Debouncing { name, .. }
             | Self::Request(name) => Some(name),
+            Self::SharedRequest(request) => Some(&request.scheduled_name),
         }
+    }
+
+    /// The name, if it stands for a request id.
+    pub fn request_name(&self) -> Option<&Bytes> {
+        self.name().filter(|_| matches!(self, Self::Request(_) | Self::SharedRequest(_)))
+    }
+
+    /// The name, if an entry that waits under it stays.
+    pub(crate) fn kept_name(&self) -> Option<&Bytes> {
+        if let Self::Given(name) = self { Some(name) } else { self.request_name() }
+    }
+
+    pub(crate) fn feature(&self) -> Feature {
+        if let Self::SharedRequest(_) = self { Feature::RulesV19 } else { Feature::Released }
     }
 }
 

@@ -20,6 +20,7 @@ impl ApplyContext<'_> {
                 return Err(Refusal::OutOfTurn.into());
             }
         }
+        self.check_not_scheduled(&add.key, add.producer.as_ref())?;
         let Some(expected) = add.last_id else { return self.add(add) };
         self.state.load_key(self.blocks, &add.key)?;
         let last_id = self.last_id(&add.key);

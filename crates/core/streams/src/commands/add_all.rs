@@ -16,6 +16,7 @@ impl ApplyContext<'_> {
         if let Some(ids) = self.earlier_ids(all)? {
             return Ok(Reply::Ids(ids));
         }
+        self.check_not_scheduled(&all.key, all.producer.as_ref())?;
         if is_planted(Bug::AppendTorn) && self.new_ids(all).is_err() {
             all.singles().skip(1).try_for_each(|add| self.add(&add).map(drop))?;
         }
@@ -34,6 +35,7 @@ impl ApplyContext<'_> {
         }
         let mut ids = Vec::new();
         for all in multi.appends() {
+            self.check_not_scheduled(&all.key, all.producer.as_ref())?;
             ids.extend(self.new_ids(all).map_err(|refusal| refusal.in_stream(&all.key))?);
         }
         multi.appends().try_for_each(|all| self.add_entries(all))?;

@@ -63,9 +63,10 @@ impl State {
                     SettlementCommand::Ack { key, group, ids }
                     | SettlementCommand::AckDelete { key, group, ids, .. },
                 ) => (key, group, &ids[..]),
-                Command::Settlement(SettlementCommand::Complete { key, group, id, .. }) => {
-                    (key, group, std::slice::from_ref(id))
-                }
+                Command::Settlement(
+                    SettlementCommand::Complete { key, group, id, .. }
+                    | SettlementCommand::CompleteOwn { key, group, id, .. },
+                ) => (key, group, std::slice::from_ref(id)),
                 _ => continue,
             };
             if let Some(group) = self.loaded(key).and_then(|stream| stream.groups.get(name)) {

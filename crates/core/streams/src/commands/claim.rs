@@ -238,7 +238,9 @@ impl Claimer<'_> {
         let mut budget = BlockBudget::default();
         let mut from = Some(claim.start);
         while let Some((id, pending)) = from.and_then(|from| next_pending(self.group, from)) {
-            if scans == 0 || count == 0 || !admits_entry(self.stream, self.blocks, id, &mut budget)?
+            if scans == 0
+                || count == 0
+                || !self.stream.admits_entry(self.blocks, id, &mut budget)?
             {
                 found.next = id;
                 return Ok(found);
@@ -305,16 +307,6 @@ fn next_pending(group: &Group, from: EntryId) -> Option<(EntryId, Pending)> {
     group.pending.from(from).next().map(|(id, pending)| (*id, *pending))
 }
 
-/// Whether the budget allows reading the block that contains this id, if any does.
-pub(super) fn admits_entry(
-    stream: &Stream,
-    blocks: &dyn Blocks,
-    id: EntryId,
-    budget: &mut BlockBudget,
-) -> Result<bool, Fault> {
-    Ok(stream.locate(blocks, id)?.is_none_or(|span| budget.admit(&span)))
-}
-
 /// Whether the budget allows reading the block that contains `id`, for a command that may name an id twice.
 /// `named` collects the ids seen so far, and a repeated id is charged again.
 fn admits_named(
@@ -325,7 +317,7 @@ fn admits_named(
     budget: &mut BlockBudget,
 ) -> Result<bool, Fault> {
     if named.insert(id) {
-        return admits_entry(stream, blocks, id, budget);
+        return stream.admits_entry(blocks, id, budget);
     }
     Ok(stream.locate(blocks, id)?.is_none_or(|span| budget.admit_again(&span)))
 }

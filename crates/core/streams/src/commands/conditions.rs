@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use base::EntryId;
 use bytes::Bytes;
 
-use super::schedule::{check_same, request};
+use super::job_names::repeat_of;
+use super::schedule::check_same;
 use crate::api::command::properties::Role;
 use crate::api::command::{Command, ScheduleCommand};
 use crate::api::error::{Refusal, Stop};
-use crate::api::schedule::{Naming, Schedule};
+use crate::api::schedule::Schedule;
 use crate::data::blocks::block::Blocks;
 use crate::data::idempotence::request::Request;
 use crate::data::stream::Stream;
@@ -40,9 +41,7 @@ impl Command {
     /// Whether [`State::check_condition`] may refuse the command.
     pub(crate) fn has_condition(&self) -> bool {
         match self {
-            Self::Schedule(ScheduleCommand::Add(schedule)) => {
-                matches!(schedule.naming, Naming::Given(_) | Naming::Request(_))
-            }
+            Self::Schedule(ScheduleCommand::Add(schedule)) => schedule.naming.kept_name().is_some(),
             _ => appends_of(self).any(|it| it.last_id.is_some() || it.request.is_some()),
         }
     }
@@ -130,7 +129,10 @@ impl State {
     }
 
     fn check_schedule(&self, blocks: &dyn Blocks, schedule: &Schedule) -> Result<(), Stop> {
-        if let Naming::Given(name) | Naming::Request(name) = &schedule.naming
+        if let Some(stream) = self.find_stream(&schedule.key) {
+            self.at(self.clock.now_ms).check_one_job(blocks, stream, schedule)?;
+        }
+        if let Some(name) = schedule.naming.kept_name()
             && let Some(timetable) =
                 self.find_stream(&schedule.key).and_then(|it| it.timetable.as_deref())
             && let Some(present) = timetable.find(blocks, name)?
@@ -146,11 +148,11 @@ impl State {
         match command {
             Command::Add(add) => add.request().is_some_and(is_known),
             Command::AddAll(all) => all.request().is_some_and(is_known),
-            Command::Schedule(ScheduleCommand::Add(Schedule {
-                naming: Naming::Request(name),
-                fields,
-                ..
-            })) => is_known(Request::single(&request(name, fields, self.rules))),
+            Command::Schedule(ScheduleCommand::Add(Schedule { naming, fields, .. })) => {
+                naming.request_name().is_some_and(|name| {
+                    is_known(Request::single(&repeat_of(name, fields, self.rules)))
+                })
+            }
             _ => false,
         }
     }

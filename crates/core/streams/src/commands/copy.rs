@@ -120,6 +120,7 @@ impl Stream {
 
     pub(super) fn remove_policies_and_retention(&mut self) {
         self.meta.change().retention = Retention::default();
+        self.meta.change().links = None;
         for name in Vec::from_iter(self.groups.keys().cloned()) {
             let Some(group) = self.group_mut(&name) else { continue };
             group.set_policy(None);

@@ -18,6 +18,7 @@ use crate::data::groups::group::Group;
 use crate::data::stream::Stream;
 
 use super::context::ApplyContext;
+use super::letter_index::NewLetter;
 use super::letter_metadata::NewMetadata;
 
 /// Why a group gave up an entry and made it a dead letter.
@@ -84,6 +85,8 @@ impl ApplyContext<'_> {
         let Self { now_ms, .. } = *self;
         let rules = self.state.rules;
         let mut effects = Effects::default();
+        let mut letters = Vec::new();
+        let target = if given_up.is_empty() { None } else { self.prepare_letters(key, name)? };
         for entry in given_up {
             let Some(stream) = self.state.find_stream(key) else { break };
             let Some(group) = stream.groups.get(name) else { break };
@@ -116,6 +119,7 @@ impl ApplyContext<'_> {
                 Ok(Reply::Added(id))
                     if self.state.rules.has(Behaviour::DeadLettersDelayIdleness) =>
                 {
+                    letters.push(NewLetter::new(id, key, name, entry.id));
                     Some(Box::new((add.key, id)))
                 }
                 Ok(_) => None,
@@ -133,10 +137,34 @@ impl ApplyContext<'_> {
         if is_planted(Bug::OutcomeMissing) {
             effects.outcomes.clear();
         }
+        if let Some((dead_key, was_indexed)) = target {
+            self.index_own_letters(&dead_key, &letters, was_indexed)?;
+        }
         let moved = effects.ended_count;
         self.carry_out(key, name, effects)?;
         self.count(key, name, Activity::of_dead_letters(moved));
         Ok(moved)
+    }
+
+    /// The group's dead-letter stream, and whether all its entries are indexed. `None` under rules without indexes.
+    fn prepare_letters(
+        &mut self,
+        key: &Bytes,
+        name: &Bytes,
+    ) -> Result<Option<(Bytes, bool)>, Fault> {
+        let group =
+            self.find_group(key, name).filter(|_| self.state.rules.has(Behaviour::LinkedLetters));
+        let Some(dead_key) = group.and_then(Group::dead_letter_key).cloned() else {
+            return Ok(None);
+        };
+        // Under earlier rules, only the group's newest letter tells of an earlier dead-letter stream.
+        if let Err(Stop::Fault(fault)) = self.remember_letter_streams(key, name, Some(&dead_key)) {
+            return Err(fault);
+        }
+        self.state.load_key(self.blocks, &dead_key)?;
+        let dead = self.state.at(self.now_ms).find_stream(&dead_key);
+        let was_indexed = dead.and_then(Stream::first_unindexed).is_none();
+        Ok(Some((dead_key, was_indexed)))
     }
 }
 

@@ -103,7 +103,7 @@ impl State {
             return Ok(None);
         }
         // A redrive needs the stream and its group.
-        for (key, id) in Vec::from_iter(stream.last_dead_letters().cloned()) {
+        for (key, id) in Vec::from_iter(stream.last_dead_letters()) {
             self.load_key(blocks, &key)?;
             if self.at(now_ms).has_entry_up_to(&key, id) {
                 return Ok(Some(now_ms.saturating_add(limit.ms.clamp(1, DEAD_LETTERS_CHECK_MS))));
@@ -125,9 +125,10 @@ impl Stream {
         Ok(letter.is_some_and(|it| defaults.have_same_prefix(&self.key, &it.stream)))
     }
 
-    /// The stream and the id of each group's last dead letter.
-    pub(crate) fn last_dead_letters(&self) -> impl Iterator<Item = &(Bytes, EntryId)> {
-        self.groups.values().filter_map(|it| it.meta.last_dead_letter.as_deref())
+    /// The dead-letter streams that the stream has used, each with an id that none of its letters there exceeds.
+    pub(crate) fn last_dead_letters(&self) -> impl Iterator<Item = (Bytes, EntryId)> {
+        let of_groups = self.groups.values().filter_map(|it| it.meta.last_dead_letter.as_deref());
+        of_groups.cloned().chain(self.former_streams().map(|(key, id)| (key.clone(), *id)))
     }
 
     /// Whether the stream has entries that somebody has yet to deal with, however long that takes.

@@ -1,17 +1,13 @@
 //! Carries out one step of an erasure. It is never refused for a limit, and keeps the stream's request ids.
 
-use base::EntryId;
 use bytes::Bytes;
 
 use super::context::{ApplyContext, Outcome};
-use super::schedule::request;
 use crate::api::erasure::{Erasable, Erased, Erasure};
 use crate::api::error::Stop;
 use crate::api::reply::Reply;
 use crate::data::erasure::{GroupPlan, Plan};
 use crate::data::groups::ending::{Effects, Ending};
-use crate::data::idempotence::request::Request;
-use crate::data::timetable::record::{Guard, Record};
 use crate::shard::dirty;
 
 impl ApplyContext<'_> {
@@ -23,7 +19,7 @@ impl ApplyContext<'_> {
         let Plan { erased, groups, scheduled } = stream.plan_erasure(self.blocks, erasure)?;
         self.state.running.handled_items += (groups.len() * erasure.ids.len()) as u64;
         groups.into_iter().try_for_each(|plan| self.erase_in_group(key, plan))?;
-        scheduled.iter().try_for_each(|record| self.erase_scheduled(key, record))?;
+        scheduled.iter().try_for_each(|record| self.withdraw_scheduled(key, record))?;
         // Only then does the deletion tell the groups, which forget the jobs that they have just cancelled.
         self.state.update_upkeep(key);
         if erasure.of == Erasable::Entries && !erased.ids.is_empty() {
@@ -52,24 +48,5 @@ impl ApplyContext<'_> {
         self.state.note_dirty_bytes(dirty::SETTLED_ENTRY_BYTES * (reasons.len() + open.len()));
         self.remove_values(key, &name, &saved)?;
         Ok(self.carry_out(key, &name, effects)?)
-    }
-
-    fn erase_scheduled(&mut self, key: &Bytes, record: &Record) -> Result<(), Stop> {
-        // While the entry waits, its name stands for its request. Without it, a repeat would schedule the entry again.
-        if let Some(name) = record.given_name.as_ref().filter(|_| record.guard == Guard::Request)
-            && let Some(stream) = self.state.find_stream(key)
-            && let Some(timetable) = &stream.timetable
-        {
-            let number = stream.number;
-            let producer = request(name, &timetable.fields(self.blocks, record)?, self.state.rules);
-            let request = Request::single(&producer);
-            if self.added_before(key, Some(request)) == Ok(None) {
-                // The request has no entry, so it must not name that of another one.
-                let id_bytes =
-                    self.state.change_ids(number, |ids| ids.remember(request, EntryId::MIN));
-                self.state.note_dirty_bytes(dirty::PRODUCER_ID_BYTES + id_bytes);
-            }
-        }
-        Ok(self.change_timetable(key, |timetable, blocks| timetable.remove(blocks, record))?)
     }
 }

@@ -75,6 +75,7 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn group_destroy(&mut self, key: &Bytes, name: &Bytes) -> Outcome {
+        self.remember_letter_streams(key, name, None)?;
         let stream = self.state.stream_mut(key)?.ok_or(Refusal::GroupNeedsKey)?;
         let existed = stream.drop_group(name);
         if existed {

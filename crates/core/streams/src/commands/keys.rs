@@ -45,8 +45,10 @@ impl ApplyContext<'_> {
                 source.charges(self.state.rules) + self.charges_of(to),
             )?;
         }
+        let relinking = self.plan_relinking(key, to)?;
         self.state.drop_key(to);
         self.state.rename_key(key, to);
+        self.relink(key, to, relinking);
         self.events.push(Event::RenamedFrom { key: key.clone() });
         self.events.push(Event::RenamedTo { key: to.clone() });
         Ok(reply(true))

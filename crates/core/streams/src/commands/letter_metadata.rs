@@ -4,6 +4,7 @@
 use base::EntryId;
 use bytes::Bytes;
 
+use crate::api::id::parse_id;
 use crate::api::limits::{DELIVERIES_MAX, SAVED_BYTES_MAX};
 use crate::api::rules::{Behaviour, Rules};
 use crate::api::texts::Texts;
@@ -103,7 +104,7 @@ impl DeadLetterMetadata {
         // Copies: an event keeps them, and a slice would keep the whole block.
         let mut values = metadata.skip(1).step_by(2).map(Bytes::copy_from_slice);
         let stream = values.next()?;
-        let id = id_of(&values.next()?)?;
+        let id = parse_id(&values.next()?)?;
         let group = values.next()?;
         let consumer = values.next()?;
         let deliveries = str::from_utf8(&values.next()?).ok().and_then(|it| it.parse().ok());
@@ -118,9 +119,4 @@ impl DeadLetterMetadata {
     pub(super) fn has_content_of(&self, fields: &Texts, rules: Rules) -> bool {
         content(&self.fields, rules).eq(content(fields, rules))
     }
-}
-
-fn id_of(text: &[u8]) -> Option<EntryId> {
-    let (ms, seq) = std::str::from_utf8(text).ok()?.split_once('-')?;
-    Some(EntryId::new(ms.parse().ok()?, seq.parse().ok()?))
 }

@@ -18,7 +18,6 @@ use crate::data::groups::losses::Losses;
 use crate::data::reading::budget::BlockBudget;
 use crate::shard::dirty;
 
-use super::claim::admits_entry;
 use super::context::{ApplyContext, Outcome};
 use super::dead_letter::GivenUp;
 
@@ -30,6 +29,12 @@ impl ApplyContext<'_> {
         policy: Option<&Policy>,
     ) -> Outcome {
         let rules = self.state.rules;
+        // If the policy is refused below, the stream only remembers a dead-letter stream that the group still names.
+        self.remember_letter_streams(
+            key,
+            name,
+            policy.and_then(|it| it.dead_letter_stream.as_ref()),
+        )?;
         let stream = self.state.stream_mut(key)?.ok_or(Refusal::GroupNeedsKey)?;
         let group = stream.group_mut(name).ok_or_else(|| Refusal::no_group_for_key(key, name))?;
         if let Some(policy) = policy {
@@ -154,7 +159,7 @@ impl ApplyContext<'_> {
             let position = pending.claim_position(*id).zip(group.deadlines(rules));
             let fate = position.and_then(|(at, deadlines)| deadlines.fate_at(at, now_ms));
             let is_parked = position.is_some_and(|(at, deadlines)| deadlines.is_parked(at, now_ms));
-            if fate.is_none() && !is_parked || !admits_entry(stream, blocks, *id, &mut budget)? {
+            if fate.is_none() && !is_parked || !stream.admits_entry(blocks, *id, &mut budget)? {
                 continue;
             }
             if !stream.still_contains(blocks, *id)? {

@@ -2,26 +2,29 @@
 //! gave them up, and leave the dead-letter stream. In a group with ORDERBY they become blocked
 //! instead, and are delivered when their keys are free. No other group gets a redriven job again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base::EntryId;
 use bytes::Bytes;
 
-use crate::api::command::Add;
+use crate::api::command::{Add, AddId};
+use crate::api::copies;
 use crate::api::error::{Fault, Refusal, Stop};
-use crate::api::limits::REDRIVE_ENTRIES_MAX;
+use crate::api::limits::{LINK_STEP_MAX, REDRIVE_ENTRIES_MAX};
 use crate::api::policy::{RedriveOptions, RedriveRange, Redriven};
 use crate::api::reply::{Deleted, Reply};
 use crate::api::rules::Behaviour;
 use crate::data::by_key::order::{Key, Stage};
 use crate::data::groups::cancelled::Exclusion;
 use crate::data::groups::group::Group;
+use crate::data::links::copies::reference;
 use crate::data::reading::budget::{BlockBudget, ReadBudget};
 use crate::data::reading::range::RangeRead;
 use crate::shard::dirty;
 
-use super::claim::admits_entry;
+use super::add::next_id;
 use super::context::{ApplyContext, Outcome};
+use super::job_finder::{JobFinder, Letter};
 use super::letter_metadata::DeadLetterMetadata;
 
 /// The stream and the group whose dead letters to redrive; `None` is all.
@@ -118,7 +121,7 @@ impl ApplyContext<'_> {
         let mut budget = BlockBudget::of_bytes(left_bytes);
         // In the order of the blocks, so that each is charged once.
         for id in BTreeSet::from_iter(ids) {
-            if !admits_entry(dead, self.blocks, *id, &mut budget)? {
+            if !dead.admits_entry(self.blocks, *id, &mut budget)? {
                 return Err(Refusal::RedriveTooLarge.into());
             }
         }
@@ -152,9 +155,10 @@ impl ApplyContext<'_> {
     ) -> Result<Found, Fault> {
         let Some(dead) = self.state.find_stream(key) else { return Ok(Found::Nothing) };
         let Some(fields) = dead.fields(self.blocks, id)? else { return Ok(Found::Nothing) };
-        let Some(origin) = DeadLetterMetadata::read(&fields, self.state.rules) else {
+        let Some(mut origin) = DeadLetterMetadata::read(&fields, self.state.rules) else {
             return Ok(Found::Other);
         };
+        origin.stream = dead.renamings().present_name(id, origin.stream);
         if only.is_some_and(|(stream, group)| *stream != origin.stream || *group != origin.group) {
             return Ok(Found::Nothing);
         }
@@ -209,14 +213,14 @@ impl ApplyContext<'_> {
             && origin.fields.count() > 0
             && let Some(others) = self.other_groups(&origin)
         {
-            let key = origin.stream.clone();
-            let fields = origin.fields.clone();
-            self.count_copied_letter(&fields);
-            let added = self.add(&Add { key, fields, must_exist: true, ..Add::default() })?;
+            // Another entry may have the job's id by now.
+            let keeps_id = has_entry || !self.has_id(&origin)?;
+            let added = self.append_copy(&origin, keeps_id)?;
             redriving.appended.extend(queue);
-            // The job goes on under its new id, so the old one is no longer dead. But another entry may have that id by now.
-            if has_entry || !self.has_id(&origin)? {
+            // The job goes on under its new id, so the old one is no longer dead.
+            if keeps_id {
                 self.remove_outcomes(&origin.stream, &origin.group, &[origin.id])?;
+                self.delete_letters_of(&origin)?;
             }
             if let Reply::Added(new) = added {
                 self.exclude_from(&origin.stream, &others, new);
@@ -231,6 +235,48 @@ impl ApplyContext<'_> {
         }
         self.delete_entries(key, &[id])?;
         Ok(Deleted::Done)
+    }
+
+    /// Appends the job of a dead letter to its stream again. If it `keeps_id`, its earlier ids lead to the copy.
+    fn append_copy(&mut self, origin: &DeadLetterMetadata, keeps_id: bool) -> Outcome {
+        let key = origin.stream.clone();
+        let mut fields = origin.fields.clone();
+        let mut references = BTreeMap::new();
+        if let Some(group) =
+            self.group_of(origin).filter(|_| self.state.rules.has(Behaviour::MarkedCopies))
+        {
+            let id = next_id(self.last_id(&key), self.now_ms, AddId::Auto)?;
+            let first = if keeps_id {
+                copies::original_of(origin.id, &fields).unwrap_or(origin.id)
+            } else {
+                id
+            };
+            fields = copies::marked(&copies::unmarked(origin.id, fields), first, id);
+            // For a job's first copy, the second reference replaces the first.
+            let both = [reference(group, origin.id, first), reference(group, first, id)];
+            references.extend(both.into_iter().filter(|_| keeps_id));
+        }
+        self.count_copied_letter(&fields);
+        let added =
+            self.add(&Add { key: key.clone(), fields, must_exist: true, ..Add::default() })?;
+        if let Some(stream) = self.state.find_stream_mut(&key).filter(|_| !references.is_empty()) {
+            let list = stream.list_for_copies(self.now_ms);
+            self.add_references(&key, list, &references)?;
+        }
+        Ok(added)
+    }
+
+    /// Deletes the letters of a job that goes on in a copy. One that a seek has reopened may have several, and each would make a copy.
+    fn delete_letters_of(&mut self, origin: &DeadLetterMetadata) -> Result<(), Stop> {
+        self.state.load_letter_streams(self.blocks, &origin.stream, Some(&origin.group))?;
+        let mut finder =
+            JobFinder::new(self.state.at(self.now_ms), self.blocks, &origin.stream, &origin.group)?;
+        // A search of the letters without references, for each copy, would take too long.
+        finder.letter_streams.retain(|it| it.first_unindexed().is_none());
+        for Letter { place, .. } in finder.letters(origin.id, LINK_STEP_MAX)? {
+            self.delete_entries(&place.key, &[place.id])?;
+        }
+        Ok(())
     }
 
     /// Lets a redriven job go on where it was: it counts as begun, and gets its saved value.

@@ -66,6 +66,7 @@ impl ApplyContext<'_> {
             StreamCommand::DeleteIdle { key } => self.delete_idle(key),
             StreamCommand::ExpireIds { key } => self.expire_ids(key),
             StreamCommand::ExpireOutcomes { key } => self.expire_outcomes(key),
+            StreamCommand::TidyLinks { key } => self.tidy_links(key),
             StreamCommand::Erase(erasure) => self.erase(erasure),
         }
     }
@@ -117,7 +118,14 @@ impl ApplyContext<'_> {
                 self.ack(key, group, ids, &JobResult::None)
             }
             SettlementCommand::Complete { key, group, id, result } => {
-                self.ack(key, group, &[*id], result)
+                self.complete(key, group, *id, result)
+            }
+            SettlementCommand::CompleteOwn { key, group, consumer, id, result } => {
+                self.complete_own(key, group, consumer, *id, result)
+            }
+            SettlementCommand::CancelMany(many) => self.cancel_many(many),
+            SettlementCommand::CancelScheduled { key, group, positions } => {
+                self.cancel_scheduled(key, group, positions)
             }
             SettlementCommand::Cancel { key, group, job, reason } => {
                 self.cancel_named(key, group, job, reason)

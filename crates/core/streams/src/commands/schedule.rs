@@ -8,23 +8,23 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
-use crate::api::command::{Add, Producer, Stamp};
+use crate::api::command::{Add, Stamp};
 use crate::api::content::ContentHash;
 use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::limits::{
-    SCHEDULED_AHEAD_MS_MAX, SCHEDULED_NAME_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX,
-    SCHEDULED_STEP_BYTES, SCHEDULED_STEP_ENTRIES_MAX,
+    SCHEDULED_NAME_BYTES_MAX, SCHEDULED_PAGE_BYTES_MAX, SCHEDULED_STEP_BYTES,
+    SCHEDULED_STEP_ENTRIES_MAX,
 };
 use crate::api::reply::Reply;
-use crate::api::rules::{Behaviour, Rules};
+use crate::api::rules::Behaviour;
 use crate::api::schedule::{Cron, CronTime, Naming, Repeat, Schedule, When};
-use crate::api::texts::Texts;
 use crate::data::blocks::block::Blocks;
 use crate::data::idempotence::request::Request;
 use crate::data::timetable::Timetable;
 use crate::data::timetable::record::{Guard, Record, made_name};
 
 use super::context::{ApplyContext, Outcome};
+use super::job_names::{repeat_of, request_of};
 
 /// How early the planted defect [`Bug::ScheduledEarly`] appends entries.
 const PLANTED_EARLY_MS: u64 = 500;
@@ -57,18 +57,14 @@ pub(crate) fn reached_ms(stamp: Stamp) -> u64 {
 impl ApplyContext<'_> {
     pub(super) fn schedule(&mut self, schedule: &Schedule) -> Outcome {
         let Schedule { key, when, naming, fields, .. } = schedule;
-        let mut due_ms = self.due_ms(when)?;
+        let mut due_ms = when.due_ms(self.now_ms)?;
         let repeat = when.repeat();
         let given_name = naming.name();
         if given_name.is_some_and(|name| !(1..=SCHEDULED_NAME_BYTES_MAX).contains(&name.len())) {
             return Err(Refusal::ScheduledNameInvalid.into());
         }
-        if let Naming::Request(name) = naming
-            && self
-                .added_before(key, Some(Request::single(&request(name, fields, self.state.rules))))?
-                .is_some()
-        {
-            return Ok(Reply::Text(Bytes::copy_from_slice(name)));
+        if let Some(name) = self.repeated_request(schedule)? {
+            return Ok(Reply::Text(name));
         }
         let replaced = match given_name {
             Some(name) => self.find_scheduled(key, name)?,
@@ -80,7 +76,7 @@ impl ApplyContext<'_> {
             // Only a clock that was ahead leaves a later time than the rule gives. A time up to the
             // shard's clock may have been served already.
             let comes_back = is_same_repeat && self.now_ms < due_ms && due_ms < present.position.ms;
-            if let Naming::Given(name) | Naming::Request(name) = naming {
+            if let Some(name) = naming.kept_name() {
                 if let Some(timetable) = self
                     .timetable(key)
                     .filter(|_| self.state.rules.has(Behaviour::ComparedSchedules))
@@ -96,6 +92,8 @@ impl ApplyContext<'_> {
                 due_ms = present.position.ms;
             }
         }
+        let keeps_request = replaced.as_ref().is_some_and(|it| it.guard == Guard::Request)
+            && self.state.rules.has(Behaviour::OneJobPerRequest);
         match self.state.stream(key)? {
             Some(stream) if stream.meta.last_id == EntryId::MAX => {
                 return Err(Refusal::IdsExhausted.into());
@@ -103,7 +101,11 @@ impl ApplyContext<'_> {
             Some(_) => {}
             None => drop(self.state.add_stream(key)),
         }
-        let guard = guard_of(schedule, replaced.as_ref(), self.now_ms);
+        let guard = match guard_of(schedule, replaced.as_ref(), self.now_ms) {
+            guard if !keeps_request => guard,
+            Guard::None if repeat.is_none() => Guard::Request,
+            _ => return Err(Refusal::RequestRepeats.into()),
+        };
         if let (Naming::Debouncing { wait_ms_max, .. }, Guard::Debounce { first_ms }) =
             (naming, guard)
         {
@@ -121,6 +123,19 @@ impl ApplyContext<'_> {
             timetable.insert(blocks, position, given_name, fields, repeat, guard)
         })?;
         Ok(Reply::Text(name))
+    }
+
+    /// The name of the entry that the same request has scheduled, if that was appended meanwhile. Refuses a request id that is
+    /// in use for another job.
+    fn repeated_request(&mut self, schedule: &Schedule) -> Result<Option<Bytes>, Stop> {
+        let Schedule { key, naming, fields, .. } = schedule;
+        if let Some(stream) = self.state.find_stream(key) {
+            self.state.at(self.now_ms).check_one_job(self.blocks, stream, schedule)?;
+        }
+        let Some(name) = naming.request_name() else { return Ok(None) };
+        let producer = repeat_of(name, fields, self.state.rules);
+        let earlier = self.added_before(key, Some(Request::single(&producer)))?;
+        Ok(earlier.map(|_| Bytes::copy_from_slice(name)))
     }
 
     pub(super) fn unschedule(&mut self, key: &Bytes, name: &Bytes) -> Outcome {
@@ -245,7 +260,7 @@ impl ApplyContext<'_> {
         let Some(timetable) = self.timetable(key) else { return Ok(false) };
         let fields = timetable.fields(self.blocks, record)?;
         let request_name = record.given_name.as_ref().filter(|_| record.guard == Guard::Request);
-        let producer = request_name.map(|name| request(name, &fields, self.state.rules));
+        let producer = request_name.map(|name| request_of(name, &fields, record, self.state.rules));
         let add = Add { key: key.clone(), fields, must_exist: true, producer, ..Add::default() };
         // Bounds the bytes that the steps of many streams append in one log entry.
         self.state.running.copied_bytes += record.fields_bytes() as u64;
@@ -262,19 +277,6 @@ impl ApplyContext<'_> {
             Err(Stop::Refused(Refusal::RequestIdReused { .. })) => Ok(true),
             Err(Stop::Refused(_)) => Ok(false),
             Err(Stop::Fault(fault)) => Err(fault),
-        }
-    }
-
-    fn due_ms(&self, when: &When) -> Result<u64, Refusal> {
-        let due_ms = match when {
-            When::InMs(ms) | When::EveryMs(ms) => self.now_ms.saturating_add(*ms),
-            When::AtMs(ms) => *ms,
-            When::Cron(time) => time.next_ms.ok_or(Refusal::CronWithoutTime)?,
-        };
-        if due_ms.saturating_sub(self.now_ms) <= SCHEDULED_AHEAD_MS_MAX {
-            Ok(due_ms)
-        } else {
-            Err(Refusal::ScheduledTooFarAhead)
         }
     }
 
@@ -309,17 +311,6 @@ impl ApplyContext<'_> {
     }
 }
 
-/// The producer under which a stream remembers the request that scheduled an entry.
-pub(super) fn request(name: &Bytes, fields: &Texts, rules: Rules) -> Producer {
-    let content = rules.has(Behaviour::ComparedRequests).then(|| ContentHash::of([fields]));
-    Producer { content, ..scheduling_producer(name) }
-}
-
-/// As [`request`], whatever the entry's fields are.
-pub(super) fn scheduling_producer(name: &Bytes) -> Producer {
-    Producer::new(name.clone(), Bytes::from_static(b"scheduled"))
-}
-
 /// Refuses a request for a name under which a different entry waits. A delay is not compared: when a request is
 /// repeated, the same delay ends later.
 pub(super) fn check_same(
@@ -350,7 +341,7 @@ fn guard_of(schedule: &Schedule, replaced: Option<&Record>, now_ms: u64) -> Guar
             Guard::Debounce { first_ms: first_ms.min(now_ms) }
         }
         _ if debounces => Guard::Debounce { first_ms: now_ms },
-        _ if matches!(schedule.naming, Naming::Request(_)) => Guard::Request,
+        _ if schedule.naming.request_name().is_some() => Guard::Request,
         _ => Guard::None,
     }
 }

@@ -44,6 +44,7 @@ impl ApplyContext<'_> {
         meta.last_id = last_id;
         // Later entries may get the ids above `last_id` again.
         meta.max_trimmed_id = meta.max_trimmed_id.map(|it| it.min(last_id));
+        meta.links.iter_mut().for_each(|links| links.rewind(last_id));
         meta.entries_added = entries_added.unwrap_or(meta.entries_added);
         meta.max_deleted_id = max_deleted_id.unwrap_or(meta.max_deleted_id);
         // Scheduled entries wait for as long as the ids are exhausted.

@@ -149,8 +149,13 @@ impl Stream {
         let marks = group.marks.iter().flat_map(|marks| marks.by_job.from(first));
         jobs.extend(marks.take(count).map(|(id, _)| (*id, group.last_save(*id).is_some())));
         if let Some((timetable, list)) = self.timetable.as_ref().zip(group.meta.outcomes) {
-            let records =
-                timetable.outcomes.records_from(&timetable.parts, blocks, list, first, count)?;
+            let records = timetable.outcomes.records_within(
+                &timetable.parts,
+                blocks,
+                list,
+                first..=EntryId::MAX,
+                count,
+            )?;
             jobs.extend(records.iter().map(|it| (it.age.id, it.has_text())));
         }
         // Of two records of one job, one with a text stays.

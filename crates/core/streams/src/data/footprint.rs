@@ -81,6 +81,7 @@ impl Stream {
                 self.groups.heap_bytes()
                     + self.bounds.heap_bytes()
                     + self.group_index.heap_bytes()
+                    + self.meta.links.heap_bytes()
                     + self.timetable.as_ref().map_or(0, |it| it.outcomes.heap_bytes()),
             )
             .with(MemoryKind::Schedules, self.timetable.heap_bytes())

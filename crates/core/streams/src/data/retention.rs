@@ -199,5 +199,6 @@ impl Stream {
         self.meta.retention.is_set()
             || self.least(Criterion::Upkeep).is_some()
             || self.outcomes_due_ms().is_some()
+            || self.links_need_upkeep()
     }
 }

@@ -38,6 +38,7 @@ use super::groups::dormant::Bounds;
 use super::groups::group::{Group, GroupNumber};
 use super::groups::group_index::GroupIndex;
 use super::idempotence::Idempotence;
+use super::links::Links;
 use super::part_key;
 use super::steps::CountedMap;
 use super::timetable::Timetable;
@@ -83,7 +84,7 @@ impl Counted {
 }
 
 /// What a checkpoint saves of a stream in the first part of its key.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct StreamMeta {
     pub(crate) length: u64,
     pub(crate) last_id: EntryId,
@@ -97,6 +98,8 @@ pub(crate) struct StreamMeta {
     pub(crate) block_next: u64,
     pub(crate) group_next: u64,
     pub(crate) retention: Retention,
+    /// `None` unless the stream has dead letters, or is a dead-letter stream.
+    pub(crate) links: Option<Box<Links>>,
 }
 
 #[derive(Clone, Debug, Default)]

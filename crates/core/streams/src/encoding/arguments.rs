@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::api::command::{
     Add, AddAll, AddId, AutoClaim, Claim, Delivered, ExpireCondition, ExpireTime, GroupStart, Keep,
-    Nack, NackMode, Producer, References, Trim,
+    Nack, NackMode, Producer, References, Terms, Trim,
 };
 use crate::api::content::ContentHash;
 use crate::api::defaults::{Defaults, PrefixDefaults};
@@ -23,6 +23,7 @@ use super::primitives::{Decoder, Put};
 use super::tags::CommandTag as Tag;
 
 records! {
+    Terms { first_wins, scheduled_name }
     AutoClaim { key, group, consumer, min_idle_ms, start, count, just_id }
     Defaults { revision, prefixes }
     LostBlocks { stream, first, last }
@@ -74,7 +75,9 @@ const HAS_ANSWERED: u8 = 2;
 const HAS_FOLLOWS: u8 = 4;
 const HAS_CONTENT: u8 = 8;
 const HAS_FORMER_ID: u8 = 16;
-const FORM_MAX: u8 = HAS_FORMER_NAME | HAS_ANSWERED | HAS_FOLLOWS | HAS_CONTENT | HAS_FORMER_ID;
+const HAS_TERMS: u8 = 32;
+const FORM_MAX: u8 =
+    HAS_TERMS | HAS_FORMER_NAME | HAS_ANSWERED | HAS_FOLLOWS | HAS_CONTENT | HAS_FORMER_ID;
 
 impl Encoded for ContentHash {
     fn put(&self, to: &mut impl Put) {
@@ -93,6 +96,7 @@ impl Producer {
             | self.follows.map_or(0, |_| HAS_FOLLOWS)
             | self.content.map_or(0, |_| HAS_CONTENT)
             | self.former_id.as_ref().map_or(0, |_| HAS_FORMER_ID)
+            | self.terms.as_ref().map_or(0, |_| HAS_TERMS)
     }
 
     fn put_rest(&self, to: &mut impl Put) {
@@ -100,6 +104,7 @@ impl Producer {
         self.answered.into_iter().chain(self.follows).for_each(|number| to.put_number(number));
         self.content.iter().for_each(|content| content.put(to));
         self.former_id.iter().for_each(|id| to.put_bytes(id));
+        self.terms.iter().for_each(|terms| terms.put(to));
     }
 
     fn read_rest(self, from: &mut Decoder, form: u8) -> Result<Self, Fault> {
@@ -112,6 +117,7 @@ impl Producer {
                 .then(|| from.bytes())
                 .transpose()?
                 .map(|id| id[..].into()),
+            terms: (form & HAS_TERMS != 0).then(|| Encoded::read(from)).transpose()?,
             ..self
         })
     }

@@ -3,8 +3,10 @@
 use crate::api::delivery::Fetched;
 use crate::api::error::Fault;
 use crate::api::jobs::{
-    End, Job, JobName, JobRequest, JobResult, JobState, JobStates, Progress, Save, WaitsFor,
+    CancelMany, End, Job, JobName, JobRequest, JobResult, JobState, JobStates, Progress, Save,
+    StateKind, WaitsFor,
 };
+use crate::api::letters::{LetterPlace, LetterStream, Renaming, Renamings, Whereabouts};
 use crate::api::reply::Reply;
 
 use super::encoded::{Encoded, numbered, records};
@@ -12,6 +14,11 @@ use super::primitives::{Decoder, Put};
 use super::tags::ReplyTag;
 
 records! {
+    CancelMany { key, group, ids, state, reason }
+    LetterPlace { key, id }
+    LetterStream { key, last_id, renamings, is_present }
+    Renaming { from, to, up_to }
+    Whereabouts { now_ms, last_id, sequence_max, groups_count, keeps_outcomes, has_copies, letter_streams, letters }
     Job { id, state, keeps_outcomes, progress }
     JobRequest { producer, id, scheduled_name }
     Progress { version, saved }
@@ -53,7 +60,31 @@ numbered! {
     }
 }
 
+impl Encoded for StateKind {
+    fn put(&self, to: &mut impl Put) {
+        to.put_choice(&Self::ALL, self);
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        from.choice(&Self::ALL)
+    }
+}
+
+impl Encoded for Renamings {
+    fn put(&self, to: &mut impl Put) {
+        self.0.put(to);
+    }
+
+    fn read(from: &mut Decoder) -> Result<Self, Fault> {
+        Encoded::read(from).map(Self)
+    }
+}
+
 pub(super) fn put_jobs(to: &mut impl Put, jobs: &JobStates) {
+    if !jobs.copies.is_empty() {
+        to.put_tag(ReplyTag::JobsWithCopies);
+        jobs.copies.put(to);
+    }
     to.put_tag(if jobs.progress.is_empty() { ReplyTag::Jobs } else { ReplyTag::JobsWithProgress });
     jobs.states.put(to);
     jobs.keeps_outcomes.put(to);
@@ -64,7 +95,7 @@ pub(super) fn read_jobs(from: &mut Decoder) -> Result<JobStates, Fault> {
     Ok(JobStates {
         states: Encoded::read(from)?,
         keeps_outcomes: from.bool()?,
-        progress: Vec::new(),
+        ..JobStates::default()
     })
 }
 
@@ -75,6 +106,15 @@ pub(super) fn read_jobs_with_progress(from: &mut Decoder) -> Result<JobStates, F
     }
     let progress = jobs.states.iter().map(|_| Progress::read(from)).collect::<Result<_, _>>()?;
     Ok(JobStates { progress, ..jobs })
+}
+
+pub(super) fn read_jobs_with_copies(from: &mut Decoder) -> Result<JobStates, Fault> {
+    let copies: Vec<_> = Encoded::read(from)?;
+    if copies.is_empty() {
+        return Err(from.damaged("jobs that are tagged for copies have none"));
+    }
+    from.expect_tag(ReplyTag::JobsWithProgress)?;
+    Ok(JobStates { copies, ..read_jobs_with_progress(from)? })
 }
 
 pub(super) fn put_fetched<E: Encoded>(

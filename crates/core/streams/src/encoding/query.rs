@@ -53,6 +53,7 @@ tagged! {
         Groups { key },
         Erasure(erasure),
         OrphanedResults { key, from },
+        Whereabouts { key, group, ids },
         Forecast { key, assumption },
         Job { key, group, job, seen },
         Jobs { key, group, ids },

@@ -23,7 +23,9 @@ use super::descriptions::{
     read_summary,
 };
 use super::encoded::{Encoded, numbered, records, tagged};
-use super::jobs::{put_fetched, put_jobs, read_fetched, read_jobs, read_jobs_with_progress};
+use super::jobs::{
+    put_fetched, put_jobs, read_fetched, read_jobs, read_jobs_with_copies, read_jobs_with_progress,
+};
 use super::primitives::{Decoder, Put};
 use super::schedule::{
     put_scheduled_page, read_page_with_repeats, read_page_with_skips, read_scheduled_page,
@@ -100,6 +102,7 @@ tagged! {
         Entries(entries),
         Ids(ids),
         Erased(erased),
+        Whereabouts(found),
         Forecast(forecast),
         Job(job),
         Keys(keys),
@@ -170,6 +173,7 @@ tagged! {
         tag @ (Tag::Fetched | Tag::FetchedLast | Tag::FetchedWithSaved) => read_fetched(from, tag)?,
         Tag::Jobs => Self::Jobs(read_jobs(from)?),
         Tag::JobsWithProgress => Self::Jobs(read_jobs_with_progress(from)?),
+        Tag::JobsWithCopies => Self::Jobs(read_jobs_with_copies(from)?),
         Tag::GroupPage => Self::GroupPage(read_page(from, read_group_status)?),
         Tag::GroupPageWithLosses => Self::GroupPage(read_group_page_with_losses(from)?),
         Tag::Groups => Self::Groups(read_groups(from, false)?),

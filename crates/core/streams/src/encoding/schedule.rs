@@ -23,6 +23,7 @@ const REQUEST: u8 = 4;
 /// With NOOVERLAP, this byte precedes the byte that gives the form of the entry's name.
 const NO_OVERLAP: u8 = 5;
 const DEBOUNCING: u8 = 6;
+const SHARED_REQUEST: u8 = 7;
 
 impl Encoded for Schedule {
     fn put(&self, to: &mut impl Put) {
@@ -48,6 +49,10 @@ impl Encoded for Schedule {
                 to.put_number(*wait_ms_max);
             }
             Naming::Request(name) => to.put_tagged(REQUEST, &[name]),
+            Naming::SharedRequest(request) => {
+                to.put_u8(SHARED_REQUEST);
+                request.put(to);
+            }
         }
         to.put_texts(&self.fields);
     }
@@ -71,6 +76,7 @@ impl Encoded for Schedule {
             REPLACING => Naming::Replacing(from.bytes()?),
             DEBOUNCING => Naming::Debouncing { name: from.bytes()?, wait_ms_max: from.number()? },
             REQUEST => Naming::Request(from.bytes()?),
+            SHARED_REQUEST => Naming::SharedRequest(Encoded::read(from)?),
             _ => return Err(from.damaged("unknown form of a name")),
         };
         Ok(Schedule { key, when, naming, no_overlap, fields: read_fields(from)? })

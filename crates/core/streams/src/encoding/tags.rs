@@ -127,6 +127,10 @@ tags! {
         ForgetReplies = 247,
         Save = 248,
         CancelRequest = 249,
+        CancelMany = 250,
+        CancelScheduled = 251,
+        CompleteOwn = 252,
+        TidyLinks = 253,
     }
 }
 
@@ -182,6 +186,7 @@ tags! {
         OrphanedResults = 244,
         Forecast = 245,
         Job = 246,
+        Whereabouts = 247,
     }
 }
 
@@ -291,6 +296,8 @@ tags! {
         Job = 244,
         JobsWithProgress = 245,
         FetchedWithSaved = 246,
+        JobsWithCopies = 247,
+        Whereabouts = 248,
     }
 }
 
@@ -359,6 +366,10 @@ tags! {
         TooMuchWork = 247,
         DeadlineBesideNewest = 248,
         StillScheduled = 249,
+        LettersUnindexed = 250,
+        TooManyLinks = 251,
+        RequestIdOfOtherKind = 252,
+        RequestRepeats = 253,
     }
 }
 

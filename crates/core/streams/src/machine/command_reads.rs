@@ -17,8 +17,9 @@ use crate::api::jobs::JobName;
 use crate::api::limits::{
     AUTO_CLAIM_SCAN_FACTOR, COPY_BYTES_MAX, LATE_JOBS_MAX, ORDER_SCAN_MAX, REDRIVE_ENTRIES_MAX,
 };
+use crate::api::rules::Behaviour;
 use crate::api::scripting::KeyScope;
-use crate::commands::cancel::LetterSearch;
+use crate::commands::cancel::legacy::LetterSearch;
 use crate::commands::delivery_preview::{history, scans_max};
 use crate::commands::job_names::Named;
 use crate::commands::letter_metadata::DeadLetterMetadata;
@@ -140,7 +141,13 @@ impl FetchForecast<'_> {
                 let stream = command.keys().next().and_then(|key| ahead.state.loaded(key));
                 stream.into_iter().for_each(|it| self.add_cancelled(ahead, it, group, job));
             }
+            (Reads::CancelledMany(group, ids), _) => {
+                let stream = command.keys().next().and_then(|key| ahead.state.loaded(key));
+                stream.into_iter().for_each(|it| self.add_jobs(ahead.state, it, group, ids));
+            }
             (Reads::Nothing | Reads::Unknown, _) | (_, None) => {}
+            (Reads::Unindexed, Some(stream)) => self.add_unindexed(stream),
+            (Reads::Renamed, Some(stream)) => self.add_renamed(ahead.state, stream),
             (Reads::Entries(ids), Some(stream)) => self.add_entries(stream, ids.iter().copied()),
             (Reads::TrimAfterAppend(trim), Some(stream)) => {
                 let added = ahead.count_added(stream);
@@ -204,7 +211,7 @@ impl FetchForecast<'_> {
         );
     }
 
-    fn add_entries(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>) {
+    pub(super) fn add_entries(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>) {
         for id in ids.filter(|id| stream.stored_section(*id).is_some()) {
             self.add_range(stream, RangeRead::range(id, id, false, 1));
         }
@@ -215,11 +222,15 @@ impl FetchForecast<'_> {
         &mut self,
         ahead: &ForecastContext<'_>,
         stream: &Stream,
-        name: &[u8],
+        name: &Bytes,
         job: &JobName,
     ) {
         let named = ahead.state.at(ahead.now_ms()).find_named(self.blocks, stream, job);
-        let Ok(Named::Entry(id)) = named else { return };
+        let Ok(Named::Entries { first: id, count }) = named else { return };
+        if ahead.state.rules.has(Behaviour::LinkedLetters) {
+            let ids = Vec::from_iter(std::iter::successors(Some(id), |id| id.next()).take(count));
+            return self.add_jobs(ahead.state, stream, name, &ids);
+        }
         self.add_entries(stream, [id].into_iter());
         let Some(group) = stream.groups.get(name) else { return };
         self.add_outcome(stream, group, id);
@@ -244,7 +255,8 @@ impl FetchForecast<'_> {
         for id in ids(dead) {
             if let Ok(Some(fields)) = dead.find(self.blocks, id, |entry| entry.texts())
                 && let Some(origin) = DeadLetterMetadata::of(&fields)
-                && let Some(stream) = ahead.state.loaded(&origin.stream)
+                && let Some(stream) =
+                    ahead.state.loaded(&dead.renamings().present_name(id, origin.stream.clone()))
             {
                 self.add_entries(stream, [origin.id].into_iter());
                 if let Some(group) = stream.groups.get(&origin.group) {

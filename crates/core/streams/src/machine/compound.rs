@@ -147,7 +147,10 @@ impl<'a> Compound<'a> {
             }
             Step::Command(command) if self.full.is_empty() => self.command(command)?,
             Step::Command(command) => self.command_within_backlog(command)?,
-            Step::Query(query) => self.state.answer_step(self.blocks, query)?,
+            Step::Query(query) => {
+                self.state.load_for_jobs(self.blocks, query)?;
+                self.state.answer_step(self.blocks, query)?
+            }
         };
         match reply {
             Reply::Refused(refusal) if refusal.is_limit() => self.meet(refusal),
@@ -181,14 +184,15 @@ impl<'a> Compound<'a> {
     /// Halts a script at a call that the leader's restriction refuses. Before an allowed call, sets a
     /// savepoint so that the call can be undone.
     ///
-    /// Copying many pending entries for each job would slow down the workers that drain them. A script that
-    /// has worked on a group with many pending entries therefore can't be undone, and is not halted.
+    /// The script of a worker is not halted once it has changed a large stream: that may be what fills the memory, and only
+    /// its workers can drain it.
     pub(super) fn check_restriction(&mut self, call: &Step) -> Result<(), Halt> {
         let (Step::Command(command), Some(restriction)) = (call, &self.state.running.restriction)
         else {
             return Ok(());
         };
-        if self.is_worker && self.has_lasting_change() {
+        let is_large = self.state.running.shared_items > SAVED_ITEMS_FEW;
+        if self.is_worker && (is_large || self.has_lasting_change()) {
             return Ok(());
         }
         let has_closed_keys = !restriction.closed_keys.is_empty();
@@ -204,6 +208,7 @@ impl<'a> Compound<'a> {
                 SettlementCommand::Ack { .. }
                     | SettlementCommand::AckDelete { .. }
                     | SettlementCommand::Complete { .. }
+                    | SettlementCommand::CompleteOwn { .. }
             ) | Command::Delivery(
                 DeliveryCommand::Read(_)
                     | DeliveryCommand::Claim(_)
@@ -310,6 +315,13 @@ impl<'a> Compound<'a> {
 
     pub(super) fn has_lasting_change(&self) -> bool {
         self.valid_mark().map_or(self.has_changed, |mark| mark.has_changed)
+    }
+
+    /// Whether a halt now would undo changes, and all of them. Otherwise an uncaught refusal stays an ordinary error.
+    pub(super) fn can_undo_refusal(&self) -> bool {
+        self.state.rules.has(Behaviour::RefusalsUndo)
+            && self.has_changed
+            && !self.has_lasting_change()
     }
 
     /// Undoes what can be undone after a halt. Returns the refusal for the client.

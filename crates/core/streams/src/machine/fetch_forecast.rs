@@ -6,14 +6,17 @@ use base::EntryId;
 use bytes::Bytes;
 
 use crate::api::id::{BlockKey, PageKey, StreamNumber};
-use crate::api::limits::{JOB_STATES_BYTES, READ_BYTES_MAX};
+use crate::api::limits::{JOB_STATES_BYTES, READ_BYTES_MAX, SEARCHED_LETTERS_MAX};
 use crate::api::query::reads::QueryReads;
 use crate::api::query::{After, Query};
 use crate::api::read::ReadLimits;
+use crate::api::rules::Behaviour;
 use crate::api::schedule::TimetableKey;
+use crate::commands::job_finder::JobFinder;
 use crate::data::blocks::block::Blocks;
 use crate::data::blocks::section::Section;
 use crate::data::groups::group::Group;
+use crate::data::links::index::keys_of;
 use crate::data::reading::range::RangeRead;
 use crate::data::reading::walk::Walk;
 use crate::data::stream::Stream;
@@ -120,7 +123,7 @@ impl<'a> FetchForecast<'a> {
                 self.add_unknown_lags(stream, stream.groups_from(from, count));
             }
             QueryReads::Scheduled { after, count } => self.add_scheduled(stream, after, count),
-            QueryReads::Jobs { group, ids } => self.add_jobs(stream, group, ids),
+            QueryReads::Jobs { group, ids } => self.add_jobs(state, stream, group, ids),
             QueryReads::Holds { group, keys_max } => {
                 let group = stream.groups.get(group).into_iter();
                 for id in group.flat_map(|group| holds::read_ids(group, keys_max)) {
@@ -218,15 +221,63 @@ impl<'a> FetchForecast<'a> {
     }
 
     /// Adds the blocks of the jobs that lie ahead of the group, and the outcomes or saved values of the others.
-    fn add_jobs(&mut self, stream: &Stream, name: &[u8], ids: &[EntryId]) {
+    pub(super) fn add_jobs(
+        &mut self,
+        state: &State,
+        stream: &Stream,
+        name: &Bytes,
+        ids: &[EntryId],
+    ) {
         let Some(group) = stream.groups.get(name) else { return };
+        let view = state.at(state.clock.now_ms);
+        let finder =
+            JobFinder::among(view, self.blocks, (stream, name, group), |key| state.loaded(key));
+        finder.letter_streams.iter().for_each(|dead| self.add_unindexed(dead));
         let mut texts_bytes = 0;
         for &id in ids {
+            self.add_letters(&finder, id);
             if id > group.meta.last_id {
                 self.add_range(stream, RangeRead::range(id, id, false, 1));
             } else if texts_bytes < JOB_STATES_BYTES {
                 texts_bytes += self.add_outcome(stream, group, id);
             }
+        }
+    }
+
+    /// Adds the pages with the references to a job's dead letters, and once those are at hand, the letters.
+    fn add_letters(&mut self, finder: &JobFinder<'_>, id: EntryId) {
+        for dead in &finder.letter_streams {
+            let Some((index, timetable)) = dead.letter_index().zip(dead.timetable.as_ref()) else {
+                continue;
+            };
+            let keys = keys_of(&finder.stream.key, finder.name, id);
+            index
+                .list
+                .page_of(dead, *keys.start())
+                .into_iter()
+                .for_each(|page| self.add_timetable_part(timetable, page));
+            if self.bytes < READ_BYTES_MAX {
+                self.add_entries(dead, finder.referenced(dead, id).into_iter().flatten());
+            }
+        }
+    }
+
+    pub(super) fn add_renamed(&mut self, state: &State, stream: &Stream) {
+        if state.rules.has(Behaviour::LinkedLetters) {
+            self.add_entries(stream, [stream.last_live_id()].into_iter());
+            if stream.is_dead_letter_stream(self.blocks) == Ok(true) {
+                self.add_unindexed(stream);
+            }
+        }
+    }
+
+    /// Adds the first entries of a dead-letter stream that its index lacks.
+    pub(super) fn add_unindexed(&mut self, dead: &Stream) {
+        if let Some(first) = dead.first_unindexed() {
+            self.add_range(
+                dead,
+                RangeRead::range(first, EntryId::MAX, false, SEARCHED_LETTERS_MAX),
+            );
         }
     }
 

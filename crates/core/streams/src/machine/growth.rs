@@ -65,7 +65,7 @@ impl State {
                 self.pinning_bytes(key) + self.reordering_bytes(key, group, change)
             }
             Adds::Pause(key) | Adds::Retention(key) => self.pinning_bytes(key),
-            Adds::Cancelled { .. } => size_of::<EntryId>() as u64,
+            Adds::Cancelled { count, .. } => (count * size_of::<EntryId>()) as u64,
             Adds::Piece(piece) => self.restored_bytes(piece),
         }
     }

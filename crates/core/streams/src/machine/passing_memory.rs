@@ -62,7 +62,9 @@ impl State {
             Adds::Outcomes(group, count) => {
                 queue(group)?.outcomes_bytes(count as u64)? + carried_bytes()
             }
-            Adds::Cancelled { group, .. } => queue(group)?.outcomes_bytes(1)? + carried_bytes(),
+            Adds::Cancelled { group, count, .. } => {
+                queue(group)?.outcomes_bytes(count as u64)? + carried_bytes()
+            }
             Adds::Saved => pages_bytes(stream()?, 2) + carried_bytes(),
             Adds::Settled(group, settlements) => {
                 let queue = queue(group)?;

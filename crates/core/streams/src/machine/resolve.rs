@@ -13,11 +13,10 @@ pub(super) fn resolve(
     finder: &mut Finder<'_>,
     reply: Reply<EntryRef>,
 ) -> Result<Reply<Entry>, Fault> {
-    let mut existing = |entries| existing(finder, entries);
     Ok(match reply {
-        Reply::Entries(entries) => Reply::Entries(existing(entries)?),
+        Reply::Entries(entries) => Reply::Entries(existing(finder, entries)?),
         Reply::LongRange { entries, rest } => {
-            Reply::LongRange { entries: existing(entries)?, rest }
+            Reply::LongRange { entries: existing(finder, entries)?, rest }
         }
         Reply::Streams(streams) => Reply::Streams(by_stream(streams, |entry| finder.entry(entry))?),
         Reply::Deliveries(streams) => Reply::Deliveries(by_stream(streams, |delivery| {
@@ -29,7 +28,7 @@ pub(super) fn resolve(
         Reply::Stream(info) => Reply::Stream(Box::new(stream_info(finder, *info)?)),
         Reply::StreamFull(info) => {
             let StreamFullInfo { summary, entries, groups } = *info;
-            let entries = existing(entries)?;
+            let entries = existing(finder, entries)?;
             Reply::StreamFull(Box::new(StreamFullInfo { summary, entries, groups }))
         }
         Reply::Fetched { entries, ack_wait_ms, is_last } => {
@@ -46,6 +45,7 @@ pub(super) fn resolve(
         Reply::Jobs(jobs) => Reply::Jobs(jobs),
         Reply::Job(job) => Reply::Job(job),
         Reply::Erased(erased) => Reply::Erased(erased),
+        Reply::Whereabouts(found) => Reply::Whereabouts(found),
         Reply::Forecast(forecast) => Reply::Forecast(forecast),
         Reply::Holds(holds) => Reply::Holds(holds),
         Reply::Scheduled(page) => Reply::Scheduled(page),

@@ -93,6 +93,7 @@ impl Compound<'_> {
             admitted,
             slots: OnceCell::new(),
             messages: Vec::new(),
+            has_failed_condition: false,
         };
         let items = items_of(&running.run(&program)?);
         let messages = running.messages;
@@ -179,6 +180,8 @@ struct RunningScript<'a, 'state> {
     /// The slots of the declared keys.
     slots: OnceCell<BTreeSet<SlotId>>,
     messages: Vec<Message>,
+    /// Whether the latest call was refused for a condition, which Redis doesn't have.
+    has_failed_condition: bool,
 }
 
 impl RunningScript<'_, '_> {
@@ -195,6 +198,12 @@ impl RunningScript<'_, '_> {
         self.compound.state.running.script_bytes += bytes as u64;
         match ending {
             Ending::Returned(value) => Ok(value),
+            Ending::Failed(error)
+                if self.has_failed_condition && self.compound.can_undo_refusal() =>
+            {
+                self.meet(error)
+            }
+            Ending::Failed(error) => Ok(Value::Error(error)),
             Ending::OverLimit(error) => self.meet(error),
             Ending::Stopped(halt) => Err(halt),
         }
@@ -310,6 +319,7 @@ impl Host for RunningScript<'_, '_> {
         if self.compound.are_scripts_over_budget() {
             return Err(Halt::Limit(OVER_BUDGET));
         }
+        self.has_failed_condition = false;
         let call = self.dialect.parse(&words, self.script, self.compound.state.clock);
         let reply = match call {
             _ if let Some(denial) = self.denial(&words, &call) => refused(denial),
@@ -318,6 +328,8 @@ impl Host for RunningScript<'_, '_> {
             Call::Step(step) => self.step(&step, steps_left)?,
             Call::Publish(message) => self.publish(&message),
         };
+        self.has_failed_condition =
+            matches!(&reply, Reply::Refused(it) if it.is_failed_condition());
         let reply_bytes = reply.text_bytes();
         if reply_bytes > self.compound.state.budgets.script_reply_bytes {
             return Err(Halt::Limit(OVER_BUDGET));

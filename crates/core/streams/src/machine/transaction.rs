@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::api::command::{Command, Step, Transaction};
+use crate::api::command::{Command, ScheduleCommand, Step, Transaction};
 use crate::api::error::{Fault, Refusal};
 use crate::api::limits::SAVED_ITEMS_MAX;
 use crate::api::query::Query;
@@ -29,6 +29,7 @@ impl Compound<'_> {
         if let Err(halt) = self
             .check_conditions(transaction)
             .and_then(|()| self.check_deletions(transaction))
+            .and_then(|()| self.check_times(transaction))
             .and_then(|()| self.prepare(steps))
             .and_then(|()| self.run_steps(steps))
         {
@@ -72,6 +73,19 @@ impl Compound<'_> {
     /// Refuses the steps before the first one runs, if their deletions are spread too widely.
     fn check_deletions(&mut self, transaction: &Transaction) -> Result<(), Halt> {
         Ok(transaction.commands().try_for_each(|it| self.state.admit_deletions(self.blocks, it))?)
+    }
+
+    /// Refuses the steps before the first one runs, if one schedules an entry too far ahead.
+    fn check_times(&self, transaction: &Transaction) -> Result<(), Halt> {
+        let mut refusals = transaction.commands().filter_map(|command| match command {
+            Command::Schedule(ScheduleCommand::Add(it)) => {
+                it.when.due_ms(self.state.clock.now_ms).err()
+            }
+            _ => None,
+        });
+        let limit =
+            refusals.find(|it| it.is_limit() && self.state.rules.has(Behaviour::RefusalsUndo));
+        limit.map_or(Ok(()), |it| Err(Halt::Limit(it)))
     }
 
     /// Refuses steps that would take too long, or would add to strings or collections which are above their limit
@@ -186,6 +200,7 @@ fn names_entries(reply: &Reply<EntryRef>) -> bool {
         | Reply::Jobs(_)
         | Reply::Job(_)
         | Reply::Erased(_)
+        | Reply::Whereabouts(_)
         | Reply::Forecast(_)
         | Reply::KeysAhead(_)
         | Reply::Script(_)

@@ -13,7 +13,7 @@ use crate::api::controls::ObstacleKind;
 use crate::api::error::Fault;
 use crate::api::id::StreamNumber;
 use crate::api::jobs::NewDeadline;
-use crate::api::limits::{LATE_JOBS_MAX, UPKEEP_ENTRIES_MAX};
+use crate::api::limits::{LATE_JOBS_MAX, LINK_STEP_MAX, UPKEEP_ENTRIES_MAX};
 use crate::api::policy::{Fate, Retention};
 use crate::api::rules::Behaviour;
 use crate::data::blocks::block::Blocks;
@@ -42,6 +42,10 @@ const BLOCKS_SHARE: usize = 8;
 
 /// For how long no keys are read for a group that lacked the memory for them.
 const LOOK_AHEAD_RETRY_MS: u64 = 1000;
+
+/// The most groups of a stream whose dead-letter streams one search checks for a missing index. Those of further groups get theirs
+/// with their next dead letter or cancellation.
+const ADOPTING_GROUPS_MAX: usize = 16;
 
 /// The most groups that one search examines in a stream, and in all streams together.
 const STREAM_GROUPS_MAX: usize = 1000;
@@ -132,6 +136,7 @@ impl State {
     ) -> Result<Vec<Command>, PartlySearched> {
         let mut fault = None;
         let mut search = Search {
+            state: self,
             view: self.as_of(stamp),
             blocks,
             commands: Vec::new(),
@@ -142,6 +147,7 @@ impl State {
         for stream in position.due.begin(self) {
             fault = fault.or(search.find_retained(stream).err());
             search.find_expired_outcomes(stream);
+            search.find_untidy_links(stream);
             let may_go_on = position.due.visit(stream, |name, group| {
                 fault = fault.take().or(search.find_given_up(stream, name, group).err());
                 !search.is_full()
@@ -183,6 +189,7 @@ pub(super) fn work_of_retaining(stream: &Stream, from: EntryId) -> usize {
 
 /// One search for upkeep that is due, with the commands found so far.
 struct Search<'a> {
+    state: &'a State,
     view: View<'a>,
     blocks: &'a dyn Blocks,
     commands: Vec<Command>,
@@ -221,6 +228,22 @@ impl Search<'_> {
             self.work += 1 + (count as usize).min(UPKEEP_ENTRIES_MAX);
             self.commands
                 .push(Command::Stream(StreamCommand::ExpireOutcomes { key: stream.key.clone() }));
+        }
+    }
+
+    /// Also gives an index to a dead-letter stream that earlier rules have filled, once a client has loaded it.
+    fn find_untidy_links(&mut self, stream: &Stream) {
+        if !self.view.rules().has(Behaviour::LinkedLetters) {
+            return;
+        }
+        let named = stream.groups.values().take(ADOPTING_GROUPS_MAX).flat_map(Group::letter_keys);
+        let unindexed = named.filter_map(|key| self.state.loaded(key));
+        let unindexed = unindexed.filter(|it| it.meta.length > 0 && it.letter_index().is_none());
+        let is_due = stream.links_due_ms().is_some_and(|due_ms| due_ms <= self.view.now_ms());
+        if let Some(untidy) = is_due.then_some(stream).or(unindexed.min_by_key(|it| it.number)) {
+            self.work += LINK_STEP_MAX;
+            self.commands
+                .push(Command::Stream(StreamCommand::TidyLinks { key: untidy.key.clone() }));
         }
     }
 

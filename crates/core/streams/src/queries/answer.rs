@@ -87,6 +87,9 @@ fn answer_checked<E: Found>(view: View<'_>, blocks: &dyn Blocks, query: &Query) 
             Reply::Jobs(jobs::states(view, blocks, key, group, ids)?)
         }
         Query::Job { key, group, job, .. } => jobs::named(view, blocks, key, group, job)?,
+        Query::Whereabouts { key, group, ids } => {
+            jobs::whereabouts(view, blocks, key, group.as_ref(), ids)?
+        }
         Query::Tokens { key, group, tokens } => jobs::tokens(view, key, group, tokens)?,
         Query::Erasure(step) => erasure::preview(view, blocks, step)?,
         Query::OrphanedResults { key, from } => erasure::orphaned_results(view, blocks, key, from)?,

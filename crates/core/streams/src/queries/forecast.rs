@@ -86,7 +86,7 @@ impl Subject<'_> {
         let Some(limit) = limit else { return Ok(Idleness::Unlimited) };
         // A query can't load another stream. One that is not in memory counts as empty, so that no deletion is left out.
         let has_letters =
-            stream.last_dead_letters().any(|(key, id)| view.has_entry_up_to(key, *id));
+            stream.last_dead_letters().any(|(key, id)| view.has_entry_up_to(&key, id));
         if has_letters || stream.is_still_needed(blocks, view.rules())? {
             return Ok(Idleness::Needed);
         }

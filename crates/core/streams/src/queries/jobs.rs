@@ -7,17 +7,18 @@ use bytes::Bytes;
 
 use super::pending::find;
 use crate::api::delivery::{Settled, Token};
-use crate::api::error::{Refusal, Stop};
+use crate::api::error::{Fault, Refusal, Stop};
 use crate::api::jobs::{Job, JobName, JobState, JobStates, Progress, WaitsFor, is_worker_gone};
+use crate::api::letters::{LetterPlace, LetterStream, Whereabouts};
 use crate::api::limits::{EXAMINED_CONSUMERS_MAX, JOB_STATES_BYTES};
 use crate::api::reply::Reply;
 use crate::api::rules::Behaviour;
 use crate::commands::context::Outcome;
+use crate::commands::job_finder::JobFinder;
 use crate::commands::job_names::Named;
 use crate::data::blocks::block::Blocks;
 use crate::data::groups::group::{Consumer, Group};
 use crate::data::groups::job_state::version_of;
-use crate::data::reading::budget::BlockBudget;
 use crate::shard::view::View;
 
 /// The states of the first `ids`: at least one, and as many as fit one reply and one read.
@@ -30,7 +31,7 @@ pub(super) fn states(
 ) -> Result<JobStates, Stop> {
     let group = find(view, key, name)?;
     let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
-    let mut budget = BlockBudget::default();
+    let mut finder = JobFinder::new(view, blocks, key, name)?;
     let mut texts_bytes = 0;
     let mut jobs =
         JobStates { keeps_outcomes: group.meta.outcomes.is_some(), ..JobStates::default() };
@@ -39,10 +40,16 @@ pub(super) fn states(
     for &id in ids {
         // The index alone tells about most entries that the group has passed.
         let span = if id > group.meta.last_id { stream.locate(blocks, id)? } else { None };
-        if texts_bytes >= JOB_STATES_BYTES || span.is_some_and(|span| !budget.admit(&span)) {
+        let is_spent = match span {
+            Some(span) => !finder.budget.admit(&span),
+            None => finder.budget.is_spent() && !finder.letter_streams.is_empty(),
+        };
+        if texts_bytes >= JOB_STATES_BYTES || is_spent {
             break;
         }
-        let state = match stream.job_state(blocks, group, view.rules(), view.now_ms(), id)? {
+        let found = finder.find(id)?;
+        jobs.copies.extend((found.id != id).then_some((id, found.id)));
+        let state = match found.state {
             JobState::Waiting(WaitsFor::Turn) if *lacks_worker => {
                 JobState::Waiting(WaitsFor::Consumer)
             }
@@ -50,7 +57,7 @@ pub(super) fn states(
         };
         texts_bytes += state.text_bytes();
         if view.rules().has(Behaviour::MarkedJobs) {
-            let progress = stream.progress(blocks, group, id, &state)?;
+            let progress = stream.progress(blocks, group, found.id, &state)?;
             texts_bytes += progress.saved_bytes();
             jobs.progress.push(progress);
         }
@@ -71,7 +78,7 @@ pub(super) fn named(
     let unknown =
         Job { id: None, state: JobState::Unknown, keeps_outcomes, progress: Progress::default() };
     let job = match view.find_named(blocks, stream, job)? {
-        Named::Entry(id) => {
+        Named::Entries { first: id, .. } => {
             states(view, blocks, key, name, &[id])?.into_jobs([id]).next().unwrap_or(unknown)
         }
         Named::Scheduled(record) => {
@@ -88,6 +95,63 @@ pub(super) fn named(
         Named::Nothing => unknown,
     };
     Ok(Reply::Job(job.into()))
+}
+
+pub(super) fn whereabouts(
+    view: View<'_>,
+    blocks: &dyn Blocks,
+    key: &Bytes,
+    name: Option<&Bytes>,
+    ids: &[EntryId],
+) -> Outcome {
+    if !view.rules().has(Behaviour::LinkedLetters) {
+        return Ok(Reply::Nil);
+    }
+    let group = name.map(|name| find(view, key, name)).transpose()?;
+    let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
+    let letter_stream = |key: Bytes| {
+        let dead = view.find_stream(&key).filter(|it| it.meta.length > 0)?;
+        let is_present = group.and_then(Group::dead_letter_key) == Some(&key);
+        Some(LetterStream {
+            key,
+            last_id: dead.meta.last_id,
+            renamings: dead.renamings().clone(),
+            is_present,
+        })
+    };
+    let whereabouts = Whereabouts {
+        now_ms: view.now_ms(),
+        last_id: stream.meta.last_id,
+        sequence_max: stream
+            .timetable
+            .as_ref()
+            .filter(|_| stream.has_scheduled())
+            .map(|it| it.sequence_max),
+        groups_count: stream.groups.len() as u64,
+        keeps_outcomes: group.is_some_and(|it| it.meta.outcomes.is_some()),
+        has_copies: stream.copies().is_some(),
+        letter_streams: stream.letter_keys(name).into_iter().filter_map(letter_stream).collect(),
+        letters: match name.filter(|_| !ids.is_empty()) {
+            Some(name) => newest_letters(JobFinder::new(view, blocks, key, name)?, ids)?,
+            None => Some(Vec::new()),
+        },
+    };
+    Ok(Reply::Whereabouts(whereabouts.into()))
+}
+
+fn newest_letters(
+    mut finder: JobFinder<'_>,
+    ids: &[EntryId],
+) -> Result<Option<Vec<Option<LetterPlace>>>, Fault> {
+    if !finder.sees_all_letters()? {
+        return Ok(None);
+    }
+    let mut letters = Vec::new();
+    while let Some(id) = ids.get(letters.len()).filter(|_| !finder.budget.is_spent()) {
+        let newest_id = finder.find(*id)?.id;
+        letters.push(finder.letters(newest_id, 1)?.pop().map(|it| it.place));
+    }
+    Ok(Some(letters))
 }
 
 /// Whether all consumers of a group are gone.

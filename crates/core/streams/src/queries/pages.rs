@@ -6,6 +6,7 @@ use crate::api::error::Refusal;
 use crate::api::key::KeyType;
 use crate::api::limits::PAGE_NAMES_BYTES;
 use crate::api::reply::{EntryRef, GroupStatus, Page, Reply, StreamStatus};
+use crate::api::rules::Behaviour;
 use crate::commands::context::Outcome;
 use crate::data::blocks::block::Blocks;
 use crate::shard::stub::Outline;
@@ -39,11 +40,17 @@ pub(super) fn groups(
     let stream = view.stream(key)?.ok_or(Refusal::NoKey)?;
     let unread = UnreadCounts::new(stream, stream.groups_from(from, count), blocks)?;
     let groups = stream.groups.range(from.clone()..).map(|(name, group)| {
-        let dead_letters = group.dead_letter_key().and_then(|key| view.listed(key));
+        let is_linked = view.rules().has(Behaviour::LinkedLetters);
+        let keys = if is_linked {
+            stream.letter_keys(Some(name))
+        } else {
+            group.dead_letter_key().into_iter().cloned().collect()
+        };
+        let dead_letters = keys.iter().filter_map(|key| view.listed(key));
         let status = GroupStatus {
             info: group_info(stream, &unread, name, group),
             policy: group.meta.policy.as_deref().cloned(),
-            dead_letters_count: dead_letters.map_or(0, |listed| listed.outline().length),
+            dead_letters_count: dead_letters.map(|listed| listed.outline().length).sum(),
             is_dead_letter_blocked: view.is_dead_letter_blocked(group),
             lost_count: stream.lost_count(name, group, view.rules()),
         };

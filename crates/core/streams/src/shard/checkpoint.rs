@@ -15,6 +15,7 @@ pub(crate) mod import;
 pub(crate) mod increment;
 mod index_values;
 mod legacy;
+mod link_values;
 pub(crate) mod load;
 mod order_values;
 pub(crate) mod outline;

@@ -45,7 +45,11 @@ impl Stream {
             let aged_ms = removable
                 .zip(self.meta.retention.age_ms)
                 .map(|(first, age_ms)| first.ms.saturating_add(age_ms));
-            aged_ms.into_iter().chain(self.outcomes_due_ms()).min().unwrap_or(NEVER_MS)
+            [aged_ms, self.outcomes_due_ms(), self.links_due_ms()]
+                .into_iter()
+                .flatten()
+                .min()
+                .unwrap_or(NEVER_MS)
         })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::savepoint::Savepoint;
 use crate::api::event::Event;
 use crate::api::id::{PageNumber, StreamNumber};
-use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES};
+use crate::api::limits::{HANDLED_ITEM_BYTES, SAVED_ITEM_BYTES, SAVED_LEAF_ITEMS};
 use crate::api::restriction::Restriction;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::values::charges::Charges;
@@ -30,6 +30,8 @@ pub(crate) struct RunningCommand {
     pub(crate) script_bytes: u64,
     /// The number of items that the savepoint of the command has copied.
     pub(crate) saved_items: u64,
+    /// The number of items that it shares with the streams.
+    pub(crate) shared_items: u64,
     /// The work of the command: see `machine/work.rs`.
     pub(crate) handled_items: u64,
     /// The level to which the command may raise `charges`. It matters only where it exceeds
@@ -64,10 +66,13 @@ impl RunningCommand {
 
     /// The cost of the command's copies, scripts and savepoint.
     pub(crate) fn cost_bytes(&self) -> u64 {
+        // The first change of a shared list copies a leaf, and a pointer to each other leaf.
+        let unshared_items =
+            self.shared_items.min(SAVED_LEAF_ITEMS) + self.shared_items / SAVED_LEAF_ITEMS;
         self.copied_bytes
             + self.letters_bytes
             + self.script_bytes
-            + self.saved_items * SAVED_ITEM_BYTES
+            + (self.saved_items + unshared_items) * SAVED_ITEM_BYTES
     }
 
     /// The command's other work, in the same unit.

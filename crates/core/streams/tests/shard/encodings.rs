@@ -193,6 +193,7 @@ fn checkpoints() {
     check_checkpoint("checkpoint_archivable.txt", samples::rules_18::state_with_long_result());
     check_checkpoint("checkpoint_blanks.txt", samples::rules_18::state_with_blanks());
     check_checkpoint("checkpoint_saved.txt", samples::rules_18::state_with_saved_values());
+    check_checkpoint("checkpoint_links.txt", samples::rules_19::state());
 }
 
 fn check_checkpoint(name: &str, mut state: State) {

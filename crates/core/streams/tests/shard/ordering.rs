@@ -420,6 +420,7 @@ impl Test {
         let query = Query::Jobs { key: "s".into(), group: "g".into(), ids };
         let Reply::Jobs(found) = self.replicas[0].answer(self.stamp(), &query) else { panic!() };
         for (id, progress) in self.model.levels.keys().zip(found.progress) {
+            let id = &self.model.find(*id, self.now_ms).0;
             // A watch that is woken by the version that it has seen would spin.
             let job = streams::jobs::JobName::Id(EntryId::new(*id, 0));
             let watch = Query::for_job("s".into(), "g".into(), job, progress.version);
@@ -432,7 +433,8 @@ impl Test {
             );
         }
         for (id, state) in self.model.levels.keys().zip(found.states) {
-            assert_eq!(state.name(), self.model.state(*id, self.now_ms), "job {id}");
+            let (id, expected) = &self.model.find(*id, self.now_ms);
+            assert_eq!(state.name(), *expected, "job {id}");
             // A wait that is woken in vain would be woken again and again.
             let wait =
                 Query::Jobs { key: "s".into(), group: "g".into(), ids: vec![EntryId::new(*id, 0)] };

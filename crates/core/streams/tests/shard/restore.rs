@@ -1,7 +1,7 @@
 //! Keys that go through a backup into another shard.
 
 use base::{Entropy, SeededEntropy};
-use streams::command::{Command, KeyCommand, ShardCommand, Stamp};
+use streams::command::{Command, KeyCommand, ShardCommand, Stamp, StreamCommand};
 use streams::error::Refusal;
 use streams::limits::RESTORE_KEPT_MS;
 use streams::reply::{Entry, Reply};
@@ -157,7 +157,9 @@ fn dead_letters_wait_until_their_stream_is_restored() {
         it.state
             .search_upkeep(it, Stamp { now_ms: 9000 }, &mut UpkeepPosition::default())
             .unwrap()
-            .len()
+            .iter()
+            .filter(|it| !matches!(it, Command::Stream(StreamCommand::TidyLinks { .. })))
+            .count()
     };
     dead[..1].iter().chain(&stream).for_each(|piece| drop(restore(&mut shard, 1, piece)));
     assert_eq!(due(&shard), 0);

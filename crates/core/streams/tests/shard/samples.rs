@@ -19,6 +19,7 @@ pub(crate) mod rules_15;
 mod rules_16;
 pub(crate) mod rules_17;
 pub(crate) mod rules_18;
+pub(crate) mod rules_19;
 pub(crate) mod scheduled;
 mod scripting;
 pub(crate) mod strings;
@@ -89,6 +90,7 @@ pub(crate) fn commands() -> Vec<Command> {
         rules_16::commands(),
         rules_17::commands(),
         rules_18::commands(),
+        rules_19::commands(),
     ]
     .concat()
 }
@@ -318,6 +320,7 @@ pub(crate) fn queries() -> Vec<Query> {
         rules_15::queries(),
         rules_17::queries(),
         rules_18::queries(),
+        rules_19::queries(),
     ]
     .concat()
 }
@@ -513,6 +516,7 @@ pub(crate) fn replies<E: Clone>(entries: &[E]) -> Vec<Reply<E>> {
     replies.extend(rules_16::replies());
     replies.extend(rules_17::replies());
     replies.extend(rules_18::replies(entries));
+    replies.extend(rules_19::replies());
     replies
 }
 
@@ -562,6 +566,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         rules_17::batch_with_rules(),
         rules_18::batch(),
         rules_18::batch_with_restriction(),
+        rules_19::batch(),
     ]
 }
 

@@ -153,7 +153,7 @@ impl Words {
             }),
             "erase" | "orphans" | "blank" | "forgetreplies" => self.erasure(&name),
             "forecast" => self.forecast(),
-            "xstate" | "xjob" | "xtokens" => Request::Query(self.job_query(&name)),
+            "xstate" | "xjob" | "xtokens" | "whereabouts" => Request::Query(self.job_query(&name)),
             "xscheduled" => Request::Query(self.scheduled()),
             _ => Request::Command(self.command(&name)),
         }
@@ -199,7 +199,9 @@ impl Words {
                 Command::Schedule(ScheduleCommand::Due { key, times: vec![self.cron_time()] })
             }
             "xaddall" => self.add_all(key),
-            "xcancel" | "xcomplete" | "xsave" => self.job_command(name, key),
+            "xcancel" | "xcomplete" | "xsave" | "cancelmany" | "cancelscheduled"
+            | "completeown" => self.job_command(name, key),
+            "tidylinks" => Command::Stream(StreamCommand::TidyLinks { key }),
             "freekeys" => self.free_keys(key),
             "xextend" => self.extend(key),
             "xretain" => self.retention(key),
@@ -295,6 +297,8 @@ impl Words {
         let last_id = self.after("iflast", Self::id);
         let must_exist = self.take("nomkstream");
         let producer = self.after("idmp", |words| Producer::new(words.bytes(), words.bytes()));
+        // As over gRPC.
+        let first_wins = self.after("firstwins", |_| true).or(self.after("compared", |_| false));
         let trim = self.trim();
         let id = match self.word().as_str() {
             "*" => AddId::Auto,
@@ -303,15 +307,12 @@ impl Words {
                 None => AddId::Exact(id_of(word, 0)),
             },
         };
-        Add {
-            key,
-            id,
-            fields: streams::Texts::of(std::mem::take(&mut self.0)),
-            must_exist,
-            last_id,
-            trim,
-            producer,
-        }
+        let fields = streams::Texts::of(std::mem::take(&mut self.0));
+        let producer = producer.map(|it| match first_wins {
+            Some(first_wins) => it.comparing(std::slice::from_ref(&fields), first_wins),
+            None => it,
+        });
+        Add { key, id, fields, must_exist, last_id, trim, producer }
     }
 
     fn nack(&mut self, key: Bytes) -> Command {
@@ -687,6 +688,7 @@ pub(crate) fn shown(reply: &Reply<Entry>) -> String {
         Reply::Reasons(all) => list(all, |(id, reason)| format!("{id} {}", text(reason))),
         Reply::Erased(erased) => erasure::shown(erased),
         Reply::Forecast(forecast) => forecast::shown(forecast),
+        Reply::Whereabouts(found) => jobs::shown_whereabouts(found),
         Reply::Jobs(found) => jobs::shown_states(found),
         Reply::Job(job) => format!("{} {}", or_nil(job.id), jobs::shown_job(job)),
         Reply::Holds(holds) => controls::shown_holds(holds),

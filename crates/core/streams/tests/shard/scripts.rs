@@ -16,6 +16,7 @@
 //! lost s                    shows how many entries each group has lost
 //! obstacles                 shows the entries that `weir status` would name
 //! upkeep                    applies what the leader proposes as time passes, until nothing is due
+//! upkeep links              also shows the replies of the steps that tidy references, which depend on what is loaded
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -24,7 +25,7 @@ use super::script::{self, Request, Words};
 use super::stored::Stored;
 use bytes::Bytes;
 use streams::clock::Outage;
-use streams::command::{Add, AddId, Command, Stamp};
+use streams::command::{Add, AddId, Command, Stamp, StreamCommand};
 use streams::controls::Obstacle;
 use streams::query::Query;
 use streams::reply::Reply;
@@ -80,7 +81,7 @@ impl Runner {
             return format!("{:?}", Vec::from_iter(all.iter().map(shown)));
         }
         if words.take("upkeep") {
-            return self.upkeep();
+            return self.upkeep(words.take("links"));
         }
         let reply = match words.request() {
             Request::Command(command) => self.shard.apply(stamp, &command),
@@ -90,7 +91,7 @@ impl Runner {
         script::shown(&reply)
     }
 
-    fn upkeep(&mut self) -> String {
+    fn upkeep(&mut self, shows_links: bool) -> String {
         let stamp = Stamp { now_ms: self.now_ms };
         let mut position = UpkeepPosition::default();
         let mut replies = Vec::new();
@@ -107,7 +108,12 @@ impl Runner {
                 if self.evicts_streams {
                     self.shard.evict_streams();
                 }
-                replies.push(script::shown(&self.shard.apply(stamp, &command)));
+                let reply = self.shard.apply(stamp, &command);
+                if shows_links
+                    || !matches!(command, Command::Stream(StreamCommand::TidyLinks { .. }))
+                {
+                    replies.push(script::shown(&reply));
+                }
             }
         }
     }

@@ -55,7 +55,10 @@ pub(super) fn start(position: v1::Position) -> Result<GroupStart, CallFailure> {
         Some(Position::Start(true)) => EntryId::MIN,
         Some(Position::End(true)) => return Ok(GroupStart::Last),
         Some(Position::After(id)) => convert::entry_id(id),
-        Some(Position::TimeMs(ms)) => EntryId::new(ms, 0).saturating_previous(),
+        Some(Position::TimeMs(ms)) => {
+            port_common::checks::time_ms("`time_ms`", ms)?;
+            EntryId::new(ms, 0).saturating_previous()
+        }
         _ => {
             let message = "`position` needs `start`, `end`, `after` or `time_ms`";
             return Err(CallFailure::invalid("NO_POSITION", message));

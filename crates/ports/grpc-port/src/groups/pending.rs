@@ -5,7 +5,7 @@ use bytes::Bytes;
 use port_common::checks::at_most;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
-use port_common::group::selected::Rest;
+use port_common::group::selection::{Place, Rest};
 use streams::command::{Command, Nack, NackMode, SettlementCommand};
 use streams::limits::{NAME_BYTES_MAX, PAGE_NAMES_BYTES, READ_BYTES_MAX};
 use streams::query::Query;
@@ -19,8 +19,8 @@ pub(super) async fn pending(
     call: GroupCall,
     request: v1::ListPendingRequest,
 ) -> Result<v1::ListPendingResponse, CallFailure> {
-    let all = Rest { start: EntryId::MIN, end: EntryId::MAX };
-    let Rest { start, end } = Rest::of_token(&request.page_token)?.unwrap_or(all);
+    let all = Rest { place: Place::Main, start: EntryId::MIN, end: EntryId::MAX };
+    let Rest { start, end, .. } = Rest::of_token(&request.page_token)?.unwrap_or(all);
     let mut size = convert::page_size(request.page_size);
     let consumer = Some(Bytes::from(request.consumer)).filter(|name| !name.is_empty());
     let query = |size: u64| Query::PendingRange {
@@ -48,7 +48,7 @@ pub(super) async fn pending(
     let mut names_bytes = 0;
     for entry in found {
         if response.entries.len() as u64 == size || names_bytes >= PAGE_NAMES_BYTES {
-            response.next_page_token = Rest::token(Some(Rest { start: entry.id, end }));
+            response.next_page_token = Rest::token(Some(Rest { start: entry.id, end, ..all }));
             break;
         }
         let reason =

@@ -2,7 +2,7 @@
 
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
-use port_common::group::selected::{JobSelection, Rest, SelectedJob, Step, state_named};
+use port_common::group::selection::{JobSelection, Rest, SelectedJob, Step, state_named};
 use streams::policy::RedriveOptions;
 use streams::reply::Entry;
 use weir_proto::v1;
@@ -17,9 +17,13 @@ pub(super) async fn list(
     let rest = Rest::of_token(&request.page_token)?;
     let count = convert::page_size(request.page_size) as usize;
     let Step { found, rest } = call.list_jobs(&selection(request.selection)?, rest, count).await?;
-    let listed = |SelectedJob { job, id, fields, .. }| v1::ListedJob {
-        job: Some(jobs::message(job)),
-        entry: convert::entry_message(Entry { id, fields: Some(fields) }),
+    let listed = |SelectedJob { job, fields, position, .. }| {
+        let id = job.id.map(convert::id_message);
+        let entry = convert::entry_message(Entry { id: position, fields: Some(fields) });
+        v1::ListedJob {
+            job: Some(jobs::message(job)),
+            entry: entry.map(|it| v1::Entry { id, ..it }),
+        }
     };
     Ok(v1::ListJobsResponse {
         jobs: found.into_iter().map(listed).collect(),
@@ -33,9 +37,16 @@ pub(super) async fn cancel(
 ) -> Result<v1::CancelJobsResponse, CallFailure> {
     let rest = Rest::of_token(&request.page_token)?;
     let selection = selection(request.selection)?;
-    let step =
-        call.cancel_jobs(&selection, rest, request.reason.as_bytes(), request.dry_run).await?;
-    Ok(v1::CancelJobsResponse { cancelled: step.found, next_page_token: Rest::token(step.rest) })
+    let extent =
+        if request.dry_run && rest.is_none() { Some(call.extent(&selection).await?) } else { None };
+    let step = call
+        .cancel_jobs(&selection, rest.or(extent), request.reason.as_bytes(), request.dry_run)
+        .await?;
+    Ok(v1::CancelJobsResponse {
+        cancelled: step.found,
+        next_page_token: Rest::token(step.rest),
+        first_page_token: Rest::token(extent),
+    })
 }
 
 pub(super) async fn redrive(
@@ -48,9 +59,15 @@ pub(super) async fn redrive(
             let ids = Vec::from_iter(ids.iter().copied().map(convert::entry_id));
             Step { found: call.redrive(&ids, options).await?, rest: None }
         }
-        ([], true, stated @ None) | ([], false, stated @ Some(_)) => {
-            call.redrive_jobs(&selection(stated)?, Rest::of_token(&request.page_token)?, options)
-                .await?
+        ([], all @ true, stated @ None) | ([], all @ false, stated @ Some(_)) => {
+            let selection = selection(stated)?;
+            if !all && selection.state.is_none() && selection.entries.is_everything() {
+                return Err(CallFailure::invalid(
+                    "EMPTY_SELECTION",
+                    "`selection` has no condition; to redrive all dead letters, set `all`",
+                ));
+            }
+            call.redrive_jobs(&selection, Rest::of_token(&request.page_token)?, options).await?
         }
         _ => {
             return Err(CallFailure::invalid(

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use base::EntryId;
 use bytes::Bytes;
 use streams::DeadLetterMetadata;
+use streams::letters::Renamings;
 use streams::reply::Entry;
 
 use crate::backend::Backend;
@@ -44,6 +45,8 @@ impl Budget {
 pub(super) struct Tally {
     /// Each begins behind the one before it. Entries behind the last are not counted yet.
     spans: Vec<Span>,
+    /// Those by which the letters were counted.
+    renamings: Renamings,
 }
 
 #[derive(Debug)]
@@ -60,13 +63,14 @@ impl Span {
         Self { last_id, entries_count: 0, bytes: 0, by_group: BTreeMap::new() }
     }
 
-    fn add(&mut self, entries: &[Entry]) {
+    fn add(&mut self, entries: &[Entry], renamings: &Renamings) {
         for entry in entries {
             self.last_id = self.last_id.max(entry.id);
             self.entries_count += 1;
             self.bytes += entry_bytes(entry);
             if let Some(metadata) = entry.fields.as_ref().and_then(DeadLetterMetadata::of) {
-                *self.by_group.entry(hash_of(&metadata.stream, &metadata.group)).or_default() += 1;
+                let stream = renamings.present_name(entry.id, metadata.stream);
+                *self.by_group.entry(hash_of(&stream, &metadata.group)).or_default() += 1;
             }
         }
     }
@@ -79,6 +83,13 @@ fn hash_of(key: &[u8], group: &[u8]) -> u64 {
 }
 
 impl Tally {
+    /// Begins anew if a stream whose letters these are was renamed.
+    pub(super) fn follow(&mut self, renamings: Renamings) {
+        if renamings != self.renamings {
+            *self = Self { spans: Vec::new(), renamings };
+        }
+    }
+
     pub(super) fn count_of(&self, key: &[u8], group: &[u8]) -> u64 {
         let hash = hash_of(key, group);
         self.spans.iter().filter_map(|it| it.by_group.get(&hash)).sum()
@@ -130,7 +141,7 @@ impl Tally {
             } else if !budget.take() {
                 return Ok(false);
             } else if let [span] = spans {
-                *span = read_span(backend, key, first_id, last_id).await?;
+                *span = read_span(backend, key, first_id, last_id, &self.renamings).await?;
             } else {
                 let middle = start.midpoint(end);
                 unchecked.extend([middle..end, start..middle]);
@@ -154,7 +165,7 @@ impl Tally {
             }
             let with_room = self.spans.pop_if(|it| it.bytes < PAGE_BYTES);
             let mut span = with_room.unwrap_or(Span::ending_at(EntryId::MIN));
-            span.add(&entries);
+            span.add(&entries, &self.renamings);
             self.spans.push(span);
             if !budget.take() {
                 break;
@@ -169,13 +180,14 @@ async fn read_span(
     key: &Bytes,
     first_id: EntryId,
     last_id: EntryId,
+    renamings: &Renamings,
 ) -> Result<Span, CallFailure> {
     let mut cursor = Cursor::new(key.clone(), Some(first_id), last_id).behind_barrier();
     let mut span = Span::ending_at(last_id);
     loop {
         match &cursor.read(backend).await?[..] {
             [] => return Ok(span),
-            entries => span.add(entries),
+            entries => span.add(entries, renamings),
         }
     }
 }

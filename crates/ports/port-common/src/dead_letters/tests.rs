@@ -6,13 +6,13 @@ use base::EntryId;
 use fake_shards::FakeShards;
 use fuzz::Random;
 use streams::Texts;
-use streams::command::{Add, AddId, Command, StreamCommand};
+use streams::command::{Add, AddId, Command, GroupCommand, GroupStart, StreamCommand};
 use streams::policy::Policy;
 use streams::reply::GroupInfo;
 
 use super::*;
 
-const GROUPS: [(&str, &str); 3] = [("s", "g"), ("s", "h"), ("t", "g")];
+const GROUPS: [(&str, &str); 3] = [("{dead}s", "g"), ("{dead}s", "h"), ("{dead}t", "g")];
 
 struct Rig {
     shards: Arc<FakeShards>,
@@ -25,6 +25,17 @@ struct Rig {
 impl Rig {
     fn new() -> Self {
         let shards = Arc::new(FakeShards::new(1, base::ManualClock::at(0).into()));
+        for (key, group) in GROUPS {
+            let policy =
+                Policy { dead_letter_stream: Some("dead".into()), ..Policy::default() }.into();
+            let ensure = GroupCommand::Ensure {
+                key: key.into(),
+                group: group.into(),
+                start: GroupStart::Last,
+                policy,
+            };
+            shards.apply(&Command::Group(ensure)).unwrap();
+        }
         Self { shards, counts: DeadLetterCounts::default(), letters: BTreeMap::new(), last_ms: 0 }
     }
 
@@ -64,7 +75,7 @@ impl Rig {
         let counting = self.counts.begin(&backend);
         let mut counts = [None; 3];
         for (count, (key, group)) in counts.iter_mut().zip(GROUPS) {
-            *count = counting.of_group(key.as_bytes(), &self.status_of(group)).await;
+            *count = counting.of_group(&Bytes::from(key.to_string()), &self.status_of(group)).await;
         }
         (counts, self.shards.counts().reads - reads_before)
     }
@@ -116,8 +127,9 @@ async fn a_long_stream_is_counted_in_bounded_steps_and_then_not_read_again() {
     let (counts, reads) = rig.ask().await;
     assert!(counts == [None; 3] && reads <= 2 * READS_MAX as usize, "{counts:?} {reads}");
     assert_eq!(rig.ask().await.0, [Some(500), Some(500), Some(0)]);
-    assert_eq!(rig.ask().await, (rig.expected(), 2));
+    // Each group takes one read, which tells its dead-letter streams.
+    assert_eq!(rig.ask().await, (rig.expected(), 2 + GROUPS.len()));
     rig.remove(700..701);
     let (counts, reads) = rig.ask().await;
-    assert!(counts == rig.expected() && reads < 25, "{counts:?} {reads}");
+    assert!(counts == rig.expected() && reads < 25 + GROUPS.len(), "{counts:?} {reads}");
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use base::EntryId;
-use bytes::Bytes;
-use streams::{DeadLetterMetadata, Texts};
+use streams::Texts;
+use streams::copies::original_of;
 
 use crate::failure::CallFailure;
 use crate::search::{Conditions, Matching};
@@ -65,10 +65,10 @@ impl Wanted {
         self.covers(id) && self.conditions().is_none_or(|it| it.are_met_by(fields))
     }
 
-    /// Whether an entry is a dead letter of a wanted entry of `stream`. Its metadata matches no condition.
-    pub(super) fn has_letter(&self, stream: &Bytes, fields: &Texts) -> bool {
-        DeadLetterMetadata::of(fields)
-            .is_some_and(|it| it.stream == stream && self.has_entry(it.id, &it.fields))
+    /// Whether the entry is the copy of a wanted job, and is not wanted for its own id.
+    pub(super) fn has_copy(&self, id: EntryId, fields: &Texts) -> bool {
+        !self.covers(id)
+            && original_of(id, fields).is_some_and(|original| self.has_entry(original, fields))
     }
 
     /// The conditions that select scheduled entries. Those have no id yet, and lie beyond the end of any range.

@@ -1,6 +1,6 @@
 //! Declaring a group: creating it, or setting some of its options. It writes only what differs.
 //!
-//! A declaration never lowers the age at which a stream loses entries: other programs may rely on that history.
+//! A declaration never lowers the age at which a stream loses entries, or a group its outcomes: other programs may rely on that history.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use streams::policy::{Policy, PolicyOption, PolicyPatch, Retention, Value};
 
 use super::call::GroupCall;
 use super::create::ACK_WAIT_MS_DEFAULT;
-use crate::backend::{Answer, Backend};
+use crate::backend::Answer;
 use crate::failure::{CallFailure, Code, if_found, name_shown};
 use crate::policy::{difference, value_text};
 use crate::rights::Operation;
@@ -55,6 +55,7 @@ impl GroupCall {
                 // Another worker has just created the group.
                 None => self.status().await?.policy,
             };
+            let patch = sparing_outcomes(present.as_ref(), patch, &mut warnings);
             let policy = self.adapt(present.clone(), &patch).await?;
             warnings.extend(changes(&present.unwrap_or_default(), &policy));
             warnings.extend(risks(&policy, &patch, retention));
@@ -159,7 +160,7 @@ impl GroupCall {
 
     async fn ensure(&self, policy: Policy, start: GroupStart) -> Result<bool, CallFailure> {
         let command = self.ensure_command(policy, start)?;
-        match self.backend_for(Operation::CreateGroup).count(command, self.deadline).await {
+        match self.backend.doing(Operation::CreateGroup).count(command, self.deadline).await {
             Err(failure) if failure.code() == Code::AlreadyExists => Ok(false),
             outcome => outcome.map(|count| count > 0),
         }
@@ -187,11 +188,7 @@ impl GroupCall {
     }
 
     async fn write_as(&self, operation: Operation, command: Command) -> Answer {
-        self.backend_for(operation).write(command, self.deadline).await
-    }
-
-    fn backend_for(&self, operation: Operation) -> Backend {
-        Backend { permit: self.backend.permit.for_operation(operation), ..self.backend.clone() }
+        self.backend.doing(operation).write(command, self.deadline).await
     }
 }
 
@@ -199,6 +196,23 @@ fn age_text(age_ms: Option<u64>) -> String {
     age_ms.filter(|ms| *ms > 0).map_or("none".to_owned(), |ms| {
         humantime::format_duration(Duration::from_millis(ms)).to_string()
     })
+}
+
+/// The patch without a `keep_outcomes` that would remove outcomes which the group keeps now.
+fn sparing_outcomes(
+    present: Option<&Policy>,
+    patch: PolicyPatch,
+    warnings: &mut Vec<String>,
+) -> PolicyPatch {
+    let kept_ms = present.and_then(|it| it.keep_outcomes_ms);
+    if !patch.names(PolicyOption::KeepOutcomes) || patch.values().keep_outcomes_ms >= kept_ms {
+        return patch;
+    }
+    warnings.push(format!(
+        "`keep_outcomes` is not applied: the group keeps outcomes for {}, and a declaration never lowers that. To remove them sooner, run `weir group policy --keep-outcomes`",
+        age_text(kept_ms)
+    ));
+    patch.changes().filter(|(option, _)| *option != PolicyOption::KeepOutcomes).collect()
 }
 
 /// A line for each option that a declaration has changed. Another worker or an operator may have set the old value.

@@ -78,7 +78,7 @@ impl Recipient {
 
     /// The deliveries in the reply to a fetch.
     fn receive(&self, fetch: &Fetch, reply: Reply<Entry>) -> Result<Deliveries, CallFailure> {
-        let (entries, ack_wait_ms) = match reply {
+        let (mut entries, ack_wait_ms) = match reply {
             Reply::Fetched { entries, ack_wait_ms, .. } => (entries, ack_wait_ms),
             Reply::Nil => return Ok(Deliveries::default()),
             _ => return Err(CallFailure::unexpected_reply("a fetch")),
@@ -88,6 +88,9 @@ impl Recipient {
             && let Some(id) = entries.first().and_then(|first| CallId::of(first.number))
         {
             known.get_or_init(|| id);
+        }
+        for Fetched { entry, .. } in &mut entries {
+            entry.fields = entry.fields.take().map(|it| streams::copies::unmarked(entry.id, it));
         }
         Ok(Deliveries { entries, ack_wait_ms, ..Deliveries::default() })
     }

@@ -57,6 +57,16 @@ impl JobWatch {
             .filter(|job| job.is_worth_waiting(self.query.seen_version()))
     }
 
+    /// Goes on under the id of the job's newest entry. A replica wakes a wait only by that id, and the stream may forget a
+    /// request id before the job ends.
+    pub(super) fn follow(&mut self, job: &Job) {
+        match (&mut self.query, job.id) {
+            (Query::Job { job: name, .. }, Some(id)) => *name = JobName::Id(id),
+            (Query::Jobs { ids, .. }, Some(id)) => *ids = vec![id],
+            _ => {}
+        }
+    }
+
     /// Repeats `read`, which calls [`JobWatch::read`], until the wait is over or `end` completes. Returns the last reply.
     pub async fn until_end<E, Reading: Future<Output = Result<Reply<Entry>, E>>>(
         mut self,
@@ -69,10 +79,7 @@ impl JobWatch {
         loop {
             let reply = read(self.clone(), barrier).await?;
             let Some(job) = self.awaited(&reply) else { return Ok(reply) };
-            // The stream may forget the request id before the job ends.
-            if let (Query::Job { job: name, .. }, Some(id)) = (&mut self.query, job.id) {
-                *name = JobName::Id(id);
-            }
+            self.follow(&job);
             barrier = tokio::select! {
                 biased;
                 // Not every change wakes the wait, so the last reply may be outdated.

@@ -60,15 +60,14 @@ impl GroupCall {
         seen: Option<u64>,
         reads: &Semaphore,
     ) -> Result<Job, CallFailure> {
-        let watch = self.job_watch(JobName::Id(id), seen);
+        let mut watch = self.job_watch(JobName::Id(id), seen);
         let mut barrier = Barrier::Needed;
         loop {
             let permit = reads.acquire().await;
             let reply = self.read_job(watch.clone(), barrier).await?;
             drop(permit);
-            if watch.awaited(&reply).is_none() {
-                return only_job(&watch.query, reply);
-            }
+            let Some(job) = watch.awaited(&reply) else { return only_job(&watch.query, reply) };
+            watch.follow(&job);
             watch.woken().await.map_err(|NotWatched| {
                 let message = "this node has no replica of the stream that keeps up; poll the job";
                 CallFailure::refused(Code::FailedPrecondition, "NOT_WATCHED", message)

@@ -4,26 +4,29 @@ use base::EntryId;
 use bytes::Bytes;
 use futures::future::join_all;
 use streams::command::{Command, SettlementCommand};
+use streams::jobs::StateKind;
 use streams::limits::REDRIVE_ENTRIES_MAX;
 use streams::policy::{RedriveOptions, RedriveRange, Redriven};
 use streams::reply::Reply;
 
 use super::call::GroupCall;
-use super::selected::{DEAD, JobSelection, Limit, Rest, Step, all_or_failure};
+use super::letters::Places;
+use super::selection::{JobSelection, Limit, Rest, Step, all_or_failure};
 use crate::checks::at_most;
 use crate::failure::{CallFailure, Code};
 
 impl GroupCall {
-    /// `ids` are those of dead letters, or of their jobs.
+    /// Redrives the jobs with these ids. Fails, and changes nothing, if one has no dead letter.
     pub async fn redrive(
         &self,
         ids: &[EntryId],
         options: RedriveOptions,
     ) -> Result<Redriven, CallFailure> {
         at_most("the number of ids", ids.len() as u64, REDRIVE_ENTRIES_MAX)?;
-        let dead = self.dead_letter_stream().await?;
-        let letters = self.find_letters(&dead, ids).await?;
-        self.redrive_ranges(&dead, letters.into_iter().map(|id| (id, id)).collect(), options).await
+        self.places_to_redrive().await?;
+        let letters = self.letters_of(ids).await?;
+        self.redrive_ranges(letters.into_iter().map(|it| (it.key, it.id, it.id)).collect(), options)
+            .await
     }
 
     /// Redrives the next dead letters that a selection matches. An empty one matches all.
@@ -33,44 +36,66 @@ impl GroupCall {
         rest: Option<Rest>,
         options: RedriveOptions,
     ) -> Result<Step<Redriven>, CallFailure> {
-        if let Some(state) = selection.state.filter(|it| *it != DEAD) {
+        if let Some(state) = selection.state.filter(|it| *it != StateKind::Dead) {
             return Err(CallFailure::invalid(
                 "BAD_STATE",
-                format!("a job that is {state} can't be redriven"),
+                format!("a job that is {} can't be redriven", state.name()),
             ));
         }
-        let dead = self.dead_letter_stream().await?;
+        let places = self.places_to_redrive().await?;
         let entries = &selection.entries;
+        entries.check_plausible(places.all_letters(EntryId::MIN, EntryId::MAX).end)?;
+        let rest = rest.unwrap_or_else(|| {
+            places.extent(&JobSelection { state: Some(StateKind::Dead), ..selection.clone() })
+        });
+        let Some(stream) = places.letter_stream(rest.place) else {
+            return Ok(Step { found: Redriven::default(), rest: None });
+        };
         if entries.conditions.is_empty() {
             // The shard can select by a range itself.
-            let range = rest.map_or(entries.ids.clone().into_inner(), |it| (it.start, it.end));
-            let found = self.redrive_ranges(&dead, vec![range], options).await?;
-            return Ok(Step { found, rest: found.rest.map(|(start, end)| Rest { start, end }) });
+            let Rest { start, end, .. } = rest.within(entries);
+            let found =
+                self.redrive_ranges(vec![(stream.key.clone(), start, end)], options).await?;
+            let rest = places.after_step_in(
+                stream,
+                found.rest.map(|(next, _)| next),
+                *entries.ids.start(),
+                end,
+            );
+            return Ok(Step { found, rest: rest.map(Rest::of_dead) });
         }
         let limit = Limit { count: REDRIVE_ENTRIES_MAX as usize, bytes: usize::MAX };
-        let Step { found, rest } = self.select_dead(entries, rest, limit).await?;
-        let letters = found.iter().filter_map(|it| it.letter_id).map(|id| (id, id)).collect();
-        Ok(Step { found: self.redrive_ranges(&dead, letters, options).await?, rest })
+        let Step { found, rest } = self.select_dead(&places, entries, rest, limit).await?;
+        let letters =
+            found.iter().map(|it| (stream.key.clone(), it.position, it.position)).collect();
+        Ok(Step { found: self.redrive_ranges(letters, options).await?, rest })
     }
 
-    pub(super) async fn dead_letter_stream(&self) -> Result<Bytes, CallFailure> {
-        let dead = self.status().await?.policy.and_then(|policy| policy.dead_letter_stream);
-        dead.ok_or_else(|| {
+    /// Fails if the group neither has dead letters nor can make any.
+    async fn places_to_redrive(&self) -> Result<Places, CallFailure> {
+        let places = self.places().await?;
+        if places.found.letter_streams.is_empty()
+            && self.status().await?.policy.is_none_or(|it| it.dead_letter_stream.is_none())
+        {
             let message = "the group has no dead-letter stream";
-            CallFailure::refused(Code::FailedPrecondition, "NO_DEAD_LETTER_STREAM", message)
-        })
+            return Err(CallFailure::refused(
+                Code::FailedPrecondition,
+                "NO_DEAD_LETTER_STREAM",
+                message,
+            ));
+        }
+        Ok(places)
     }
 
-    /// The result has the rest of the last range.
+    /// Each range has its dead-letter stream, and its first and last id. The result has the rest of the last range.
     async fn redrive_ranges(
         &self,
-        dead: &Bytes,
-        ranges: Vec<(EntryId, EntryId)>,
+        ranges: Vec<(Bytes, EntryId, EntryId)>,
         options: RedriveOptions,
     ) -> Result<Redriven, CallFailure> {
-        let propose = |(start, end)| {
+        let propose = |(key, start, end)| {
             let origin = Some((self.key.clone(), self.group.clone()));
-            let range = RedriveRange { key: dead.clone(), start, end, origin, options };
+            let range = RedriveRange { key, start, end, origin, options };
             self.backend
                 .write(Command::Settlement(SettlementCommand::RedriveRange(range)), self.deadline)
         };

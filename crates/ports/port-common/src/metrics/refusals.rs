@@ -100,9 +100,10 @@ impl Cause {
             | Refusal::CollectionsFull { .. }
             | Refusal::String(StringRefusal::Full)
             | Refusal::Collection(CollectionRefusal::Full) => Self::ShardFull,
-            Refusal::TooManyKept | Refusal::ReplyNeedsMemory(_) | Refusal::OutOfTurn => {
-                Self::Overloaded
-            }
+            Refusal::TooManyKept
+            | Refusal::ReplyNeedsMemory(_)
+            | Refusal::OutOfTurn
+            | Refusal::LettersUnindexed => Self::Overloaded,
             Refusal::Misplaced | Refusal::ShardSplit => Self::NoLeader,
             Refusal::Script(ScriptRefusal::DiskFull) => Self::DiskFull,
             Refusal::ArchiveDamaged => Self::Damaged,

@@ -9,10 +9,11 @@ use port_common::access::caller::Caller;
 use port_common::backend::Backend;
 use port_common::failure::{CallFailure, Code, OUT_OF_MEMORY, Outcome};
 use port_common::group::GroupCall;
-use port_common::group::selected::{JobSelection, Rest, SelectedJob};
+use port_common::group::selection::{JobSelection, Rest, SelectedJob};
 use port_common::rights::Operation;
 use port_common::search::{Conditions, Matching};
 use port_common::shards::PortShards;
+use streams::jobs::JobState;
 use streams::reply::Reply;
 use streams::scripting::Item;
 
@@ -68,11 +69,15 @@ async fn run(
     })
 }
 
-/// `[id, state, [name, value ...]]`.
-fn job(SelectedJob { job, id, fields, .. }: SelectedJob) -> Vec<Item> {
+/// `[id, state, [name, value ...]]`. A scheduled job has its name in place of an id.
+fn job(SelectedJob { job, fields, .. }: SelectedJob) -> Vec<Item> {
+    let name = match &job.state {
+        JobState::Scheduled { name, .. } => Some(name.clone()),
+        _ => job.id.map(|id| id.to_string().into()),
+    };
     let head = [
         list(3),
-        Item::Text(id.to_string().into()),
+        name.map_or(Item::Nil, Item::Text),
         Item::Text(job.state.name().into()),
         list(fields.count()),
     ];

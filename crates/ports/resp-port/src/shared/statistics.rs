@@ -198,6 +198,7 @@ pub(crate) fn lookups(name: &str, keys_count: usize, reply: &Reply<Entry>) -> (u
         | Reply::Jobs(_)
         | Reply::Job(_)
         | Reply::Erased(_)
+        | Reply::Whereabouts(_)
         | Reply::Forecast(_)
         | Reply::Crons(_)
         | Reply::Reasons(_)

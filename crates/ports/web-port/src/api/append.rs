@@ -8,7 +8,7 @@ use bytes::Bytes;
 use port_common::append::{self, Entries, RequestName};
 use port_common::backend::Backend;
 use port_common::entry_json::Text;
-use port_common::failure::{CallFailure, Code, Outcome, REQUEST_ID_REUSED};
+use port_common::failure::{CallFailure, Code, OF_OTHER_KIND, Outcome, REQUEST_ID_REUSED};
 use port_common::rights::Operation;
 use serde_json::json;
 use streams::jobs::JobRequest;
@@ -53,7 +53,8 @@ pub(super) async fn run(
     });
     let key = request.names.key;
     if let Some(when) = when {
-        let naming = with_count.map_or(Naming::Made, |request| Naming::Request(request.name));
+        let naming = idempotency_key
+            .map_or(Naming::Made, |it| Naming::SharedRequest(job_request(user, it).into()));
         let schedule =
             Schedule { key, when, naming, no_overlap: false, fields: entries.into_scheduled()? };
         let name = schedule_once(&backend, schedule, first_wins).await?;
@@ -90,6 +91,7 @@ async fn schedule_once(
 ) -> Result<Bytes, CallFailure> {
     let name = schedule.naming.name().cloned();
     match append::schedule(backend, schedule, None).await {
+        Err(failure) if failure.metadata().contains_key(OF_OTHER_KIND) => Err(failure),
         Err(failure) if first_wins && failure.reason() == REQUEST_ID_REUSED => name.ok_or(failure),
         Err(failure) if failure.reason() == REQUEST_ID_REUSED => {
             let message = "this `Idempotency-Key` has already scheduled another entry; give this request a key of its own";
@@ -172,7 +174,8 @@ pub(super) fn job_request(user: &[u8], idempotency_key: &[u8]) -> JobRequest {
 fn producer(user: &[u8], idempotency_key: &[u8], with_count: RequestName) -> RequestName {
     let name =
         [format!("http-key:{}:", user.len()).as_bytes(), user, idempotency_key].concat().into();
-    RequestName { name, former_name: Some(with_count.name), ..with_count }
+    let scheduled_name = Some(producer_with_count(user, idempotency_key, 1).name);
+    RequestName { name, former_name: Some(with_count.name), scheduled_name, ..with_count }
 }
 
 /// The name of a scheduled entry, and in the data of earlier releases that of any request. It includes the number of entries, because a
@@ -184,7 +187,7 @@ fn producer_with_count(user: &[u8], idempotency_key: &[u8], count: usize) -> Req
     let shared = [format!("http:{count}:").as_bytes(), idempotency_key].concat().into();
     let prefix = format!("http-user:{count}:{}:", user.len());
     let name = [prefix.as_bytes(), user, idempotency_key].concat().into();
-    RequestName { name, former_name: Some(shared), first_wins: false }
+    RequestName { name, former_name: Some(shared), first_wins: false, scheduled_name: None }
 }
 
 #[cfg(test)]

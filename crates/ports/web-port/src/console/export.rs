@@ -41,14 +41,8 @@ pub(super) async fn download(visit: &Visit<'_>) -> Result<Response, CallFailure>
     let last_id = backend.last_id(&key).await?;
     let cursor = Cursor::new(key.clone(), Some(*range.start()), last_id.min(*range.end()));
     let search = Search::new(cursor, Selection::default(), None);
-    let export = Export {
-        backend,
-        key: key.clone(),
-        search,
-        last_id,
-        filter: visit.filter(),
-        _place: place,
-    };
+    let filter = visit.filter().for_stream(&backend, &key).await?;
+    let export = Export { backend, key: key.clone(), search, last_id, filter, _place: place };
     let headers = [
         (header::CONTENT_TYPE, "application/x-ndjson".to_owned()),
         (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{}\"", file_name(&key))),
@@ -79,7 +73,7 @@ impl Export {
         }
         let mut lines = String::new();
         for entry in &page.entries {
-            if entry.fields.as_ref().is_some_and(|fields| self.filter.matches(fields)) {
+            if entry.fields.as_ref().is_some_and(|fields| self.filter.matches(entry.id, fields)) {
                 lines += &entry_json::line_of(entry);
                 lines.push('\n');
             }

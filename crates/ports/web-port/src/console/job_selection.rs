@@ -1,7 +1,7 @@
 //! The parameters by which a page or a form selects jobs of a group.
 
 use port_common::failure::CallFailure;
-use port_common::group::selected::{JobSelection, Rest, state_named};
+use port_common::group::selection::{JobSelection, Rest, state_named};
 use port_common::search::{Conditions, Matching};
 
 use super::visit::Visit;

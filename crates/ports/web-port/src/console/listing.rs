@@ -43,9 +43,10 @@ impl Listing {
             let id = params::id("found", id)?;
             rows.extend(backend.entry(key, id).await?.map(|fields| (id, row(id, &fields))));
         }
-        let filter = visit.filter();
+        let filter = visit.filter().for_stream(backend, key).await?;
         let scanned =
-            scan(backend, cursor, PAGE_ENTRIES - rows.len(), |it| filter.matches(it)).await?;
+            scan(backend, cursor, PAGE_ENTRIES - rows.len(), |id, it| filter.matches(id, it))
+                .await?;
         rows.extend(scanned.found.iter().map(|(id, fields)| (*id, row(*id, fields))));
         let number = |param| visit.params.number(param).map(Option::unwrap_or_default);
         Ok(Self {

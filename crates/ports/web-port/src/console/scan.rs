@@ -3,9 +3,10 @@
 use base::EntryId;
 use bytes::Bytes;
 use port_common::backend::Backend;
-use port_common::failure::CallFailure;
+use port_common::failure::{CallFailure, if_found};
 use port_common::range::Cursor;
 use port_common::search::{self, Examined};
+use streams::letters::Renamings;
 use streams::{DeadLetterMetadata, Texts};
 
 use super::view::{names, reasons};
@@ -19,6 +20,8 @@ pub(super) struct Filter {
     reason: Option<Bytes>,
     /// The stream and the group that have given up a dead letter.
     origin: Option<(Bytes, Bytes)>,
+    /// Tell the present names of the streams that the letters name.
+    renamings: Renamings,
 }
 
 #[derive(Default)]
@@ -37,7 +40,28 @@ impl Filter {
         let name = |param| params.first(param).map(names::bytes);
         let text = params.first("q").unwrap_or_default().trim();
         let text = search::Filter::new(&names::bytes(text)).map(|it| (text.to_owned(), it));
-        Self { text, reason: name("reason"), origin: name("source").zip(name("group")) }
+        Self {
+            text,
+            reason: name("reason"),
+            origin: name("source").zip(name("group")),
+            renamings: Renamings::default(),
+        }
+    }
+
+    /// The filter for the entries of the stream `key`, whose letters may name their stream as it was called earlier.
+    pub(super) async fn for_stream(
+        self,
+        backend: &Backend,
+        key: &Bytes,
+    ) -> Result<Self, CallFailure> {
+        let Some((source, _)) =
+            self.origin.as_ref().filter(|(source, _)| backend.permit.may_use(source))
+        else {
+            return Ok(self);
+        };
+        let found = if_found(backend.whereabouts(source, None, Vec::new()).await)?.flatten();
+        let stream = found.into_iter().flat_map(|it| it.letter_streams).find(|it| it.key == key);
+        Ok(Self { renamings: stream.map(|it| it.renamings).unwrap_or_default(), ..self })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -48,13 +72,13 @@ impl Filter {
         Self { reason: None, ..self }
     }
 
-    pub(super) fn matches(&self, fields: &Texts) -> bool {
+    pub(super) fn matches(&self, id: EntryId, fields: &Texts) -> bool {
         let fits = |letter: DeadLetterMetadata| {
             self.reason.as_ref().is_none_or(|it| reasons::headline(&letter.reason) == *it)
-                && self
-                    .origin
-                    .as_ref()
-                    .is_none_or(|(key, group)| *key == letter.stream && *group == letter.group)
+                && self.origin.as_ref().is_none_or(|(key, group)| {
+                    *key == self.renamings.present_name(id, letter.stream.clone())
+                        && *group == letter.group
+                })
         };
         let needs_letter = self.reason.is_some() || self.origin.is_some();
         self.text.as_ref().is_none_or(|(_, it)| it.matches(fields))
@@ -79,7 +103,7 @@ pub(super) async fn scan(
     backend: &Backend,
     mut cursor: Cursor,
     found_max: usize,
-    mut matches: impl FnMut(&Texts) -> bool,
+    mut matches: impl FnMut(EntryId, &Texts) -> bool,
 ) -> Result<Scanned, CallFailure> {
     let mut scanned = Scanned::default();
     let mut kept = backend.shards.client_memory().charge(0);
@@ -93,7 +117,7 @@ pub(super) async fn scan(
                 return Ok(Scanned { next: Some(entry.id), ..scanned });
             }
             scanned.examined.add(&entry);
-            if let Some(fields) = entry.fields.filter(&mut matches) {
+            if let Some(fields) = entry.fields.filter(|fields| matches(entry.id, fields)) {
                 kept.set(kept.bytes() + fields.encoded_bytes());
                 scanned.found.push((entry.id, fields));
             }

@@ -18,7 +18,7 @@
 //! | 10 | rules V16, refusals of request ids |
 //! | 11 | rules V17, outcomes of jobs, cancelled jobs, priorities |
 //! | 12 | rules V18, blank entries, archived results of jobs |
-//! | 13 | rules V19 |
+//! | 13 | rules V19, links between streams and their dead letters |
 //!
 //! Versions 3 and 4 are subsets of 5.
 

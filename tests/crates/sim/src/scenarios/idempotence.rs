@@ -8,7 +8,7 @@ use base::{EntryId, NodeId, ShardId};
 use bytes::Bytes;
 use shard_api::{ClusterView, Pipeline, ProposeError, Shards};
 use streams::Texts;
-use streams::command::{Add, AddId, Command, Producer};
+use streams::command::{Add, AddId, Command, Producer, StreamCommand};
 use streams::reply::Reply;
 use tokio::time::Instant;
 
@@ -85,22 +85,17 @@ fn a_producer_that_retries_gets_the_same_ids_from_every_later_leader() {
 }
 
 #[test]
-fn an_append_that_is_refused_while_the_cluster_forms_is_not_overtaken_by_its_pipeline() {
+fn a_write_that_is_refused_while_the_cluster_forms_is_not_overtaken_by_its_pipeline() {
     run(options(1), async |mut cluster| {
         cluster.start_all().await;
         let node = cluster.node(NodeId(1));
         let pipeline = Pipeline::default();
-        let append = |id: &'static str| {
-            // It needs a format, which the node has yet to learn.
-            let fields = [Texts::of(["f", id])];
-            let producer = Producer::new("p".into(), id.into());
-            let producer = Some(producer.comparing(&fields, false));
-            let [fields] = fields;
-            let add = Add { key: STREAM, fields, producer, ..Add::default() };
-            node.write_next(&pipeline, node.shard_of(&STREAM), Command::Add(add))
-        };
-        assert_eq!(append("1").await, Err(ProposeError::Expired));
+        let write = |command| node.write_next(&pipeline, node.shard_of(&STREAM), command);
+        // It needs a format, which the node has yet to learn.
+        let newer = Command::Stream(StreamCommand::TidyLinks { key: STREAM });
+        assert_eq!(write(newer).await, Err(ProposeError::Expired));
         cluster.ready().await;
-        assert_eq!(append("2").await, Err(ProposeError::Expired));
+        let add = Add { key: STREAM, fields: Texts::of(["f", "v"]), ..Add::default() };
+        assert_eq!(write(Command::Add(add)).await, Err(ProposeError::Expired));
     });
 }

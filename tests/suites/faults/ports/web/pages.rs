@@ -130,7 +130,7 @@ fn the_jobs_of_a_selection_are_listed_cancelled_and_redriven_by_those_who_may() 
     let mut console = Console::start();
     console.ask_all(["XGROUP SAVE s g ann 1-0 halfway", "XADD s 3-0 n 3", "XADD s 4-0 n 4"]);
     let page = console.assert_shows("jobs?key=s&group=g", "halfway");
-    assert_eq!(page.matches("<td class=\"id\">").count(), 3, "{page}");
+    assert_eq!(page.matches("<td class=\"id\">").count(), 4, "{page}");
     let form = "action=cancel-jobs&key=s&group=g&state=waiting";
     assert_eq!(console.post_as("viewer:v", form).0, 403);
     console.assert_says("action=cancel-jobs&key=s&group=g", 400, "needs a state");

@@ -11,7 +11,7 @@ use crate::api::limits::{ITEMS_MAX, MULTI_STREAMS_MAX};
 pub struct AddMulti {
     keys: Vec<Bytes>,
     /// Kept as commands, so that limits are checked for them as for the steps of a transaction.
-    commands: Vec<Command>,
+    pub(super) commands: Vec<Command>,
 }
 
 /// Why appends can't form an [`AddMulti`].

@@ -4,6 +4,7 @@ use base::{EntryId, Feature};
 use bytes::Bytes;
 
 use crate::api::content::ContentHash;
+use crate::api::jobs::JobRequest;
 use crate::api::texts::Texts;
 
 /// XADD. `fields` is non-empty and of even length: name, value, name, value.
@@ -52,6 +53,17 @@ pub struct Producer {
     pub content: Option<ContentHash>,
     /// The id that an earlier format gave this request. It is looked up like `former_name`, and never recorded.
     pub former_id: Option<Box<[u8]>>,
+    /// `None` is the same as the default terms, which nearly all requests have.
+    pub terms: Option<Box<Terms>>,
+}
+
+/// What a request says about its id beyond the hash of its entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Terms {
+    /// Whether a repeat succeeds although its fields differ. The hash is still stored, for later requests without this.
+    pub first_wins: bool,
+    /// The name under which the same request id schedules an entry, if that is not the one of [`JobRequest::new`].
+    pub scheduled_name: Option<Bytes>,
 }
 
 impl Producer {
@@ -65,6 +77,7 @@ impl Producer {
             follows: None,
             content: None,
             former_id: None,
+            terms: None,
         }
     }
 
@@ -72,8 +85,30 @@ impl Producer {
     /// the first request wins. Numbered ids are a library's own, which never gives one to two requests.
     #[must_use]
     pub fn comparing(self, entries: &[Texts], first_wins: bool) -> Self {
-        let compares = !first_wins && self.answered.is_none();
-        Self { content: compares.then(|| ContentHash::of(entries)), ..self }
+        if self.answered.is_some() {
+            return self;
+        }
+        let mut compared = Self { content: Some(ContentHash::of(entries)), ..self };
+        if first_wins {
+            compared.terms.get_or_insert_default().first_wins = true;
+        }
+        compared
+    }
+
+    pub(crate) fn first_wins(&self) -> bool {
+        self.terms.as_ref().is_some_and(|it| it.first_wins)
+    }
+
+    /// The name under which the same request id schedules an entry.
+    pub(crate) fn scheduled_name(&self) -> Bytes {
+        let stated = self.terms.as_ref().and_then(|it| it.scheduled_name.clone());
+        stated.unwrap_or_else(|| JobRequest::new(self.name.clone(), self.id.clone()).scheduled_name)
+    }
+
+    /// Leaves out the terms, for a cluster whose format lacks them. There, only a request without a hash lets the first one win.
+    pub(crate) fn drop_terms(&mut self) {
+        self.content = self.content.filter(|_| !self.first_wins());
+        self.terms = None;
     }
 
     /// The id as a number, if it is one. An atomic append puts a zero byte and its size behind the id.
@@ -83,7 +118,7 @@ impl Producer {
 
     /// The feature that an append with this producer needs.
     pub(crate) fn feature(&self) -> Feature {
-        Feature::Released
+        if self.terms.is_some() { Feature::RulesV19 } else { Feature::Released }
     }
 
     /// The names under which the producer's id may be remembered: the current and the former name.

@@ -49,6 +49,11 @@ pub(crate) enum Reads<'a> {
     Released(&'a [EntryId]),
     /// The entry of a group's job, and the dead letters among which it may be.
     Cancelled(&'a Bytes, &'a JobName),
+    CancelledMany(&'a Bytes, &'a [EntryId]),
+    /// The first entries of a dead-letter stream that its index lacks.
+    Unindexed,
+    /// The last entry of a stream that is renamed, and [`Reads::Unindexed`] if that is a dead letter.
+    Renamed,
     Settled(&'a [(Token, Action)]),
     /// Dead letters, and the entries that they came from.
     Redriven(&'a Bytes, &'a [EntryId]),
@@ -113,6 +118,7 @@ pub(crate) enum Adds<'a> {
     Cancelled {
         key: &'a Bytes,
         group: &'a Bytes,
+        count: usize,
     },
     Strings(&'a StringCommand),
     Elements(&'a Bytes, &'a CollectionCommand),

@@ -10,7 +10,7 @@ use crate::api::defaults::Defaults;
 use crate::api::delivery::{Action, Fetch, Token};
 use crate::api::erasure::Erasure;
 use crate::api::id::StreamNumber;
-use crate::api::jobs::{JobName, JobResult};
+use crate::api::jobs::{CancelMany, JobName, JobResult};
 use crate::api::key::{ExpireCondition, ExpireTime};
 use crate::api::list::MoveItem;
 use crate::api::lost::LostBlocks;
@@ -65,6 +65,8 @@ pub enum StreamCommand {
     ExpireIds { key: Bytes },
     /// Removes outcomes of jobs that have expired, or whose groups no longer keep any. The leader proposes it.
     ExpireOutcomes { key: Bytes },
+    /// The leader's tick for a dead-letter stream whose index has work, or for a stream whose references to copies are due for a sweep.
+    TidyLinks { key: Bytes },
     /// One step of an erasure.
     Erase(Erasure),
 }
@@ -123,8 +125,15 @@ pub enum SettlementCommand {
     AckDelete { key: Bytes, group: Bytes, ids: Vec<EntryId>, references: References },
     /// XGROUP COMPLETE: acknowledges one entry. A group with KEEPOUTCOMES keeps the result.
     Complete { key: Bytes, group: Bytes, id: EntryId, result: JobResult },
+    /// XGROUP COMPLETE with a consumer: it changes nothing unless that consumer owns the job.
+    CompleteOwn { key: Bytes, group: Bytes, consumer: Bytes, id: EntryId, result: JobResult },
     /// XGROUP CANCEL: ends a job that is open or dead. The reply has the state in which it was before.
     Cancel { key: Bytes, group: Bytes, job: JobName, reason: Bytes },
+    /// The reply says for each job whether it was cancelled. It lacks the last jobs if their letters don't fit one command.
+    CancelMany(CancelMany),
+    /// Removes the scheduled entries at these positions, and replies with their number. It is refused if that would take a job
+    /// from another group, or end an entry that repeats.
+    CancelScheduled { key: Bytes, group: Bytes, positions: Vec<EntryId> },
     /// XGROUP SAVE: as XEXTEND for one job, which also gets a new saved value. The reply has one
     /// [`Settled`](crate::delivery::Settled).
     Save { key: Bytes, group: Bytes, consumer: Bytes, id: EntryId, value: Bytes },

@@ -93,7 +93,7 @@ impl PolicyPatch {
 
     /// Removes the options that the patch only clears and that `format` lacks. No policy has them, and older nodes
     /// can't decode them.
-    pub fn fit(&mut self, format: Format) {
+    pub(crate) fn fit(&mut self, format: Format) {
         let Self { named, values } = self;
         named.retain(|it| format.has(it.row().feature) || values.get(*it).is_some());
     }

@@ -86,6 +86,12 @@ impl Query {
                     .with(group)
                     .with_list(job)
             }
+            Self::Whereabouts { key, group, ids } => {
+                let of_jobs = group.as_ref().map(|group| QueryReads::Jobs { group, ids });
+                reads(Feature::RulesV19, One(key), of_jobs.unwrap_or(Descriptions))
+                    .with(group)
+                    .with_list(ids)
+            }
             Self::Tokens { key, group, tokens } => {
                 reads(Released, One(key), Little).on_followers().with(group).with_list(tokens)
             }

@@ -22,7 +22,6 @@ use crate::data::by_key::order::Stage;
 use crate::data::groups::pending::Pending;
 use crate::data::reading::budget::BlockBudget;
 
-use super::super::claim::admits_entry;
 use super::outdated::Replacement;
 use super::retries::Retried;
 use super::{Delivered, ReadingConsumer, first_delivery};
@@ -129,7 +128,7 @@ impl ReadingConsumer<'_> {
         // A job that this budget doesn't reach is replaced when its turn comes.
         let mut blocks = BlockBudget::of_streams(self.streams);
         for id in self.look_ahead(progress)? {
-            if !admits_entry(self.stream, self.blocks, id, &mut blocks)?
+            if !self.stream.admits_entry(self.blocks, id, &mut blocks)?
                 || self.replace_if_outdated(id, &mut blocks)? == Replacement::Undecided
             {
                 break;
@@ -162,7 +161,7 @@ impl ReadingConsumer<'_> {
         let mut successors = BlockBudget::of_streams(self.streams);
         while self.may_go_on(progress)
             && let Some(id) = self.next_ready(progress)
-            && admits_entry(self.stream, self.blocks, id, &mut progress.blocks)?
+            && self.stream.admits_entry(self.blocks, id, &mut progress.blocks)?
         {
             if let Some(pending) = self.group.pending.get(&id).copied() {
                 self.retry_in_turn(progress, id, &pending)?;
@@ -248,7 +247,12 @@ impl ReadingConsumer<'_> {
             Retried::NoRoom if self.budget.is_spent() => return Ok(()),
             Retried::NoRoom => {
                 self.group.pass_over(id);
-                progress.entries_max -= 1;
+                // A read with NOACK takes no retry, so keeping a place for this one would only hide new jobs.
+                if progress.read.no_ack && rules.has(Behaviour::NoAckPassesRetries) {
+                    progress.scans_left -= 1;
+                } else {
+                    progress.entries_max -= 1;
+                }
             }
         }
         // A key that had nothing else to deliver has left the line already.

@@ -5,11 +5,14 @@ use base::EntryId;
 use base::planted::{Bug, is_planted};
 use bytes::Bytes;
 
-use super::super::claim::admits_entry;
 use super::ReadingConsumer;
 use crate::api::error::Fault;
+use crate::api::rules::Behaviour;
 use crate::data::groups::ending::Ending;
 use crate::data::reading::budget::BlockBudget;
+
+/// What programs write for a key that they don't know. Jobs with such a value have nothing to do with each other.
+const UNSET_VALUES: [&[u8]; 2] = [b"", b"null"];
 
 /// Whether a blocked job has been replaced.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,12 +38,15 @@ impl ReadingConsumer<'_> {
         blocks: &mut BlockBudget,
     ) -> Result<Replacement, Fault> {
         let Some(successor) = self.group.successor_of(id) else { return Ok(Replacement::None) };
-        if !admits_entry(self.stream, self.blocks, successor, blocks)? {
+        if !self.stream.admits_entry(self.blocks, successor, blocks)? {
             return Ok(Replacement::Undecided);
         }
         // Different values may have the same hash.
         let value = self.key_value(id)?;
-        if value.is_none() || value != self.key_value(successor)? {
+        let is_unset = |value: &Bytes| {
+            UNSET_VALUES.contains(&&value[..]) && self.rules.has(Behaviour::UnsetValuesStay)
+        };
+        if value.as_ref().is_none_or(is_unset) || value != self.key_value(successor)? {
             return Ok(Replacement::None);
         }
         let (dropped, kept) =

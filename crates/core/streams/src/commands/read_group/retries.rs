@@ -15,7 +15,6 @@ use crate::data::reading::budget::BlockBudget;
 use crate::data::reading::range::entries_max;
 use crate::data::reading::resp_size;
 
-use super::super::claim::admits_entry;
 use super::super::delivery_preview::{history, is_ahead, scans_max};
 use super::{Delivered, ReadingConsumer};
 
@@ -68,7 +67,7 @@ impl ReadingConsumer<'_> {
                 && self.group.pending.get(&id).is_some_and(Pending::is_snoozed)
                 && !self.has_room_beside(yielded_count);
             let enough = is_full(yielded_count) || crowds_out || self.budget.is_spent();
-            if enough || !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
+            if enough || !self.stream.admits_entry(self.blocks, id, &mut blocks)? {
                 break;
             }
             match self.retry(read, id, fate)? {
@@ -150,7 +149,7 @@ impl ReadingConsumer<'_> {
         let scans_max = if has_policy { scans_max(entries_max) } else { entries_max as usize };
         let mut ids = Vec::new();
         for id in history(self.group, self.consumer, after).take(scans_max) {
-            if !admits_entry(self.stream, self.blocks, id, &mut blocks)? {
+            if !self.stream.admits_entry(self.blocks, id, &mut blocks)? {
                 break;
             }
             ids.push(id);

@@ -29,25 +29,27 @@ pub(crate) struct Remembered {
 }
 
 impl Group {
-    /// Checks that the group can cancel an open job. `is_ahead` says whether the stream has the job after the group's
-    /// position.
-    pub(crate) fn check_cancel(
+    /// Checks that the group has room for what it must remember of the jobs that it is about to cancel.
+    pub(crate) fn check_cancels(
         &self,
-        rules: Rules,
-        now_ms: u64,
-        id: EntryId,
-        is_ahead: bool,
-    ) -> Result<Remembered, Refusal> {
-        let remembered = self.to_remember(rules, now_ms, id, is_ahead);
-        let has_most_runs =
-            self.cancelled.as_ref().is_some_and(|it| it.runs.len() >= CANCELLED_RUNNING_MAX);
-        if is_ahead && !self.may_exclude() || remembered.run.is_some() && has_most_runs {
-            return Err(Refusal::TooManyCancelled);
+        jobs: impl IntoIterator<Item = Remembered>,
+    ) -> Result<(), Refusal> {
+        let mut ahead_count = self.cancelled_ahead_count() as usize;
+        let mut runs_count = self.cancelled.as_ref().map_or(0, |it| it.runs.len());
+        for Remembered { run, is_ahead } in jobs {
+            ahead_count += usize::from(is_ahead);
+            runs_count += usize::from(run.is_some());
+            if is_ahead && ahead_count > CANCELLED_AHEAD_MAX
+                || run.is_some() && runs_count > CANCELLED_RUNNING_MAX
+            {
+                return Err(Refusal::TooManyCancelled);
+            }
         }
-        Ok(remembered)
+        Ok(())
     }
 
-    /// What the group must remember to cancel an open job, whether or not it has room for that.
+    /// What the group must remember to cancel an open job, whether or not it has room for that. `is_ahead` says whether the
+    /// stream has the job after the group's position.
     pub(crate) fn to_remember(
         &self,
         rules: Rules,

@@ -90,6 +90,9 @@ impl Stream {
                 .into_iter()
                 .for_each(|list| timetable.outcomes.keep(list, Some(FOR_EVER_MS)));
         }
+        for list in self.meta.links.iter().flat_map(|links| links.lists()) {
+            timetable.outcomes.keep(list, Some(FOR_EVER_MS));
+        }
         timetable.outcomes.lists().all(|(_, list)| list.by_job.len() == list.by_age.len())
     }
 
@@ -116,7 +119,7 @@ impl Stream {
     }
 
     /// The state in which a job has last ended, if its group still has that outcome.
-    pub(super) fn outcome(
+    pub(crate) fn outcome(
         &self,
         blocks: &dyn Blocks,
         group: &Group,

@@ -98,7 +98,10 @@ impl<'a> Request<'a> {
             None if is_numbered => self.count(),
             None => implied_count,
         };
-        let contents = entries.and_then(|it| it.content).zip(self.producer.content);
+        let contents = entries
+            .and_then(|it| it.content)
+            .zip(self.producer.content)
+            .filter(|_| !self.producer.first_wins());
         if entries_count == self.count() && contents.is_none_or(|(first, own)| first == own) {
             Ok(Some(first_id))
         } else {

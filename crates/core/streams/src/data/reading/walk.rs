@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use base::EntryId;
 
+use super::budget::BlockBudget;
 use crate::api::error::Fault;
 use crate::api::id::PageKey;
 
@@ -81,6 +82,16 @@ impl<I: Iterator<Item = Section>> Walk<'_, I> {
 }
 
 impl Stream {
+    /// Whether the budget allows reading the block that contains this id, if any does.
+    pub(crate) fn admits_entry(
+        &self,
+        blocks: &dyn Blocks,
+        id: EntryId,
+        budget: &mut BlockBudget,
+    ) -> Result<bool, Fault> {
+        Ok(self.locate(blocks, id)?.is_none_or(|span| budget.admit(&span)))
+    }
+
     /// The sections in ascending order, from the one that could contain `from`.
     pub(crate) fn walk_from(&self, from: EntryId) -> Walk<'_, impl Iterator<Item = Section>> {
         let sections = self.index.sections_from(from).chain(self.tail_span().map(Section::Block));

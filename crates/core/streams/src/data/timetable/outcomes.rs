@@ -2,6 +2,7 @@
 //! by age. A list that no group keeps any more is removed in steps, like expired outcomes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use base::EntryId;
 
@@ -20,7 +21,7 @@ const SLACK_MS: u64 = 1000;
 /// The time for which a list of saved values keeps them.
 pub(crate) const FOR_EVER_MS: u64 = u64::MAX;
 
-/// The outcomes of one group, or its saved values.
+/// The outcomes of one group, its saved values, or the references of a stream.
 #[derive(Clone, Debug)]
 pub(crate) struct List {
     pub(crate) by_job: PagedMap,
@@ -250,27 +251,27 @@ impl Outcomes {
         self.lists.get(&number).map_or(Ok(None), |list| list.record(parts, blocks, number, id))
     }
 
-    /// The first `count` outcomes of a list from a job on, expired ones included.
-    pub(crate) fn records_from(
+    /// The first `count` outcomes of a list in a range of jobs, expired ones included.
+    pub(crate) fn records_within(
         &self,
         parts: &Parts,
         blocks: &dyn Blocks,
         number: ListNumber,
-        first: EntryId,
+        jobs: RangeInclusive<EntryId>,
         count: usize,
     ) -> Result<Vec<Record>, Fault> {
-        let first = job_key(number, first);
-        let first = first.as_flattened();
+        let bounds = [*jobs.start(), *jobs.end()].map(|id| job_key(number, id));
+        let [first, last] = bounds.each_ref().map(|key| key.as_flattened());
         let mut records = Vec::new();
-        let mut pages =
+        let pages =
             self.lists.get(&number).into_iter().flat_map(|list| list.by_job.pages_from(first));
+        let mut pages = pages.take_while(|page| *page.first <= *last);
         while records.len() < count
             && let Some(summary) = pages.next()
         {
             let page = parts.get(blocks, summary.part)?;
-            for item in
-                page::items(&page).filter(|item| item.key >= first).take(count - records.len())
-            {
+            let items = page::items(&page).skip_while(|item| item.key < first);
+            for item in items.take_while(|item| item.key <= last).take(count - records.len()) {
                 records.push(Record::decode(item.key, page.slice_ref(item.value))?);
             }
         }

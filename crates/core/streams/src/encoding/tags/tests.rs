@@ -25,7 +25,8 @@ const REPLIES: &str = include_str!("../../../tests/golden/replies_named.txt");
 const RELEASED_TAGS: &str = include_str!("../../../tests/golden/released_tags.txt");
 
 /// A reply has no row with its feature. These are the tags that only the rules of a feature bring.
-const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 0] = [];
+const NEW_IN_REPLIES: [(&str, RangeInclusive<u8>, Feature); 2] =
+    [("reply", 247..=248, Feature::RulesV19), ("refusal", 250..=253, Feature::RulesV19)];
 
 /// The position of the tag in a sample: behind the version.
 const TAG_AT: usize = 1;

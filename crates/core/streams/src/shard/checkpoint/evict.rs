@@ -88,7 +88,8 @@ impl State {
                 return Ok(());
             }
             self.load_key(blocks, key)
-        })
+        })?;
+        self.load_for_jobs(blocks, query)
     }
 
     /// Whether a query can be answered from the stubs of evicted streams, without loading the streams.

@@ -118,6 +118,7 @@ pub(super) fn feature_of_part(name: &[u8], value: &Bytes) -> Feature {
             Feature::RulesV18
         }
         PartKey::CancelledChunk(..) | PartKey::CancelledRunChunk(..) => Feature::Jobs,
+        PartKey::Stream(_) if value.starts_with(&[values::VERSION_LINKS]) => Feature::RulesV19,
         PartKey::MarkChunk(..) => Feature::RulesV18,
         PartKey::Timetable(_, TimetablePart::Fetched(FIRST_ARCHIVABLE..)) => Feature::RulesV18,
         PartKey::Timetable(..) => record::feature_of(value),

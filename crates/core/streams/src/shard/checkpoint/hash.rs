@@ -232,6 +232,10 @@ impl Hasher {
             self.buffer.put_raw(b"trimmed");
             self.buffer.put_id(id);
         }
+        if let Some(links) = stream.links() {
+            self.buffer.put_raw(b"links");
+            super::link_values::put_links(&mut self.buffer, links);
+        }
         self.optional_numbers(key);
         if stream.meta.retention.is_set() {
             self.buffer.put_raw(b"retention");
@@ -373,7 +377,7 @@ impl Hasher {
     /// Returns the items of a list that the caller has to hash. With `sums_groups`, hashes the checksum of a
     /// long list and returns only its first item, which shows whose turn it is in a line. An evictable stream
     /// has no long lists, so its stub stays valid when the rules change.
-    fn listed<'a, K: Ord + Copy, V: Summand<K>, const MAX: usize>(
+    fn listed<'a, K: Ord + Copy, V: Summand<K> + Clone, const MAX: usize>(
         &mut self,
         list: &'a ChunkMap<K, V, MAX, HashSum>,
     ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V, MAX> {

@@ -191,8 +191,9 @@ fn is_consistent(key: &Key) -> bool {
     let numbers = stream.groups.values().flat_map(|it| {
         [Some(it.number.0), it.meta.outcomes.map(|it| it.0), it.meta.saved_values.map(|it| it.0)]
     });
+    let of_links = stream.links().into_iter().flat_map(|it| it.lists());
     let lists = stream.timetable.iter().flat_map(|it| it.outcomes.lists());
-    are_below(numbers.flatten(), stream.meta.group_next)
+    are_below(numbers.flatten().chain(of_links.map(|it| it.0)), stream.meta.group_next)
         && are_below(lists.map(|(it, _)| it.0), stream.meta.group_next)
         && stream.idempotence.number_next < COUNTER_MAX
         && stream.groups.values().all(is_group_consistent)

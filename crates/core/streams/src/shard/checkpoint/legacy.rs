@@ -51,5 +51,6 @@ impl Stream {
         Rules::of(pending_values::feature_of(version).since()) > rules
             || self.groups.values().any(|group| of_group(group) > rules)
             || (self.meta.max_trimmed_id.is_some() && !rules.has(Behaviour::RecordedTrims))
+            || (self.links().is_some() && !rules.has(Behaviour::LinkedLetters))
     }
 }

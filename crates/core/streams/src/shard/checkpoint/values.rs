@@ -3,9 +3,9 @@
 //! the chunks of the block index, `group_values` the groups, and `request_ids` the ids of producers.
 //!
 //! ```text
-//! stream          1 to 3, 6 | key | length | last id | greatest deleted id | entries added | rewound
+//! stream          1 to 3, 6, 7 | key | length | last id | greatest deleted id | entries added | rewound
 //!                 | next block, group number | from 2 on: idempotence
-//!                 | from 3 on: retention | in 6: greatest trimmed id
+//!                 | from 3 on: retention | in 6: greatest trimmed id | in 7: that id? | links, as in `link_values`
 //!   idempotence   duration ms? | ids a producer? | next number | added | duplicates | dropped
 //! string          4 | key | value; in the place of a stream
 //! collection      5 | key | type u8; in the place of a stream. `collection` has its elements
@@ -20,6 +20,7 @@
 use base::Incarnation;
 use bytes::Bytes;
 
+use super::link_values::{put_links, read_links};
 use crate::api::error::Fault;
 use crate::api::id::{BlockNumber, StreamNumber};
 use crate::api::limits::BLOCK_ENTRIES_MAX;
@@ -52,6 +53,8 @@ const VERSION_COLLECTION: u8 = 5;
 /// The encoding version of a stream part that includes the greatest trimmed id, after the fields of
 /// `VERSION_RETENTION`.
 const VERSION_TRIMMED: u8 = 6;
+/// The encoding version of a stream part that includes links, after the fields of `VERSION_TRIMMED`.
+pub(super) const VERSION_LINKS: u8 = 7;
 
 /// The version byte of an encoded value, if it is a known version up to `newest`. Otherwise returns the
 /// first version, so that decoding the value fails.
@@ -74,7 +77,9 @@ pub(crate) fn put_key(key: &Key) -> Bytes {
 }
 
 fn put_stream(to: &mut Vec<u8>, stream: &Stream) {
-    let version = if stream.meta.max_trimmed_id.is_some() {
+    let version = if stream.links().is_some() {
+        VERSION_LINKS
+    } else if stream.meta.max_trimmed_id.is_some() {
         VERSION_TRIMMED
     } else if stream.meta.retention.is_set() {
         VERSION_RETENTION
@@ -102,13 +107,16 @@ fn put_stream(to: &mut Vec<u8>, stream: &Stream) {
     if version >= VERSION_RETENTION {
         stream.meta.retention.put(to);
     }
-    if let Some(id) = stream.meta.max_trimmed_id {
+    if let Some(links) = stream.links() {
+        to.put_option(stream.meta.max_trimmed_id, Put::put_id);
+        put_links(to, links);
+    } else if let Some(id) = stream.meta.max_trimmed_id {
         to.put_id(id);
     }
 }
 
 pub(crate) fn read_key(number: StreamNumber, value: &Bytes) -> Result<Key, Fault> {
-    let version = version_of(value, VERSION_TRIMMED);
+    let version = version_of(value, VERSION_LINKS);
     Decoder::decode(value, "stream", version, |from| {
         let name = from.bytes()?;
         let value = match version {
@@ -138,7 +146,10 @@ fn read_stream(from: &mut Decoder, version: u8) -> Result<Stream, Fault> {
     if version >= VERSION_RETENTION {
         meta.retention = Encoded::read(from)?;
     }
-    if version >= VERSION_TRIMMED {
+    if version == VERSION_LINKS {
+        meta.max_trimmed_id = from.option(Decoder::id)?;
+        meta.links = Some(read_links(from)?.into());
+    } else if version == VERSION_TRIMMED {
         meta.max_trimmed_id = Some(from.id()?);
     }
     Ok(Stream {

@@ -81,6 +81,10 @@ pub(super) struct Model {
     /// For each dead letter, the id and the values of its job.
     pub(super) letters: BTreeMap<u64, (u64, [Value; 2])>,
     has_made_letter: bool,
+    /// For a job that was appended again: from its first id to its newest, and from each id between to the first.
+    next_ids: BTreeMap<u64, u64>,
+    /// The first id of the job of each copy.
+    first_ids: BTreeMap<u64, u64>,
     /// The saved values of open jobs, and of dead letters.
     pub(super) saved: BTreeMap<u64, u64>,
     saved_in_letters: BTreeMap<u64, u64>,
@@ -330,7 +334,9 @@ impl Model {
     pub(super) fn end_step(&mut self, now_ms: u64) {
         let saved = std::mem::take(&mut self.saved).into_iter();
         self.saved = saved
-            .filter(|(id, _)| ["waiting", "running", "retrying"].contains(&self.state(*id, now_ms)))
+            .filter(|(id, _)| {
+                ["waiting", "running", "retrying"].contains(&self.own_state(*id, now_ms))
+            })
             .collect();
         self.forget_keys_out_of_line();
         self.reasons.retain(|id, _| self.pending.contains_key(id));
@@ -417,7 +423,7 @@ impl Model {
     pub(super) fn redrive(&mut self, letter: u64, add_missing: bool, now_ms: u64) -> Deleted {
         let (id, values) = self.letters[&letter];
         let fate = if self.rules.has(Behaviour::CancelledMeansEnded)
-            && self.state(id, now_ms) == "cancelled"
+            && self.own_state(id, now_ms) == "cancelled"
         {
             Deleted::Missing
         } else if self.entries.contains_key(&id) {
@@ -433,6 +439,12 @@ impl Model {
             }
             if self.plain_position.is_some() && self.rules.has(Behaviour::RedriveForOneGroup) {
                 self.redriven_for_g.insert(now_ms);
+            }
+            if self.rules.has(Behaviour::MarkedCopies) {
+                let first = self.first_ids.get(&id).copied().unwrap_or(id);
+                self.first_ids.insert(now_ms, first);
+                self.next_ids.extend([(id, first), (first, now_ms)]);
+                self.letters.retain(|_, (job, _)| *job != id);
             }
             Deleted::Done
         } else {
@@ -552,15 +564,30 @@ impl Model {
         self.outcomes.extend(self.keep_outcomes_ms.map(|_| (id, (how, now_ms))));
     }
 
-    pub(super) fn state(&self, id: u64, now_ms: u64) -> &'static str {
+    /// The id under which a job goes on, and its state.
+    pub(super) fn find(&self, id: u64, now_ms: u64) -> (u64, &'static str) {
+        let ids = Vec::from_iter(
+            std::iter::successors(Some(id), |it| self.next_ids.get(it).copied()).take(3),
+        );
+        let known =
+            ids.iter().map(|it| (*it, self.own_state(*it, now_ms))).find(|it| it.1 != "unknown");
+        let is_dead = |id: &&u64| {
+            self.rules.has(Behaviour::LinkedLetters) && self.letters.values().any(|it| it.0 == **id)
+        };
+        known.or(ids.iter().rfind(is_dead).map(|it| (*it, "dead"))).unwrap_or((id, "unknown"))
+    }
+
+    fn own_state(&self, id: u64, now_ms: u64) -> &'static str {
         let exists = self.entries.contains_key(&id);
+        let is_blocked = self.blocked.contains(&id)
+            && (exists || !self.rules.has(Behaviour::RemovedJobsAreUnknown));
         match self.pending.get(&id) {
             Some(pending) if pending.due_ms.is_none() => "running",
             Some(_) if exists && id <= self.position => "retrying",
             _ if self.cancelled_ahead.contains(&id) || self.cancelled_runs.contains_key(&id) => {
                 "cancelled"
             }
-            _ if exists && id > self.position || self.blocked.contains(&id) => "waiting",
+            _ if exists && id > self.position || is_blocked => "waiting",
             _ => match self.outcomes.get(&id).zip(self.keep_outcomes_ms) {
                 Some(((how, at_ms), keep_ms)) if at_ms + keep_ms > now_ms => how,
                 _ => "unknown",
@@ -570,7 +597,7 @@ impl Model {
 
     /// Returns the state that it finds.
     pub(super) fn cancel(&mut self, id: u64, now_ms: u64) -> &'static str {
-        let found = self.state(id, now_ms);
+        let (id, found) = self.find(id, now_ms);
         if self.rules.has(Behaviour::CancelledMeansEnded) {
             let has_deleted = self.delete_letters(id, found);
             if found == "dead" || found == "unknown" && has_deleted {
@@ -598,6 +625,7 @@ impl Model {
             self.letters.iter().filter(|(_, (job, _))| *job == id).map(|(letter, _)| *letter);
         let deleted = match state {
             "done" | "cancelled" => Vec::new(),
+            _ if self.rules.has(Behaviour::LinkedLetters) => letters.collect(),
             _ if self.reopened.contains(&id) => letters.collect(),
             "dead" => Vec::from_iter(letters.find(|letter| *letter >= self.outcomes[&id].1)),
             "unknown" if id <= self.position => Vec::from_iter(letters.next()),

@@ -79,7 +79,12 @@ pub(super) fn replies<E>() -> [Reply<E>; 4] {
     states.extend(causes.map(JobState::Waiting));
     states.extend(ends.map(|end| JobState::Ended { end, ended_ms: Some(9) }));
     [
-        Reply::Jobs(JobStates { states, keeps_outcomes: true, progress: Vec::new() }),
+        Reply::Jobs(JobStates {
+            copies: Vec::new(),
+            states,
+            keeps_outcomes: true,
+            progress: Vec::new(),
+        }),
         Reply::Holds(Holds { blocked_by_level: vec![1, 0, 3, 0, 0], ..Holds::default() }),
         Reply::Refused(Refusal::PriorityBesideOrder),
         Reply::Refused(Refusal::TooManyCancelled),

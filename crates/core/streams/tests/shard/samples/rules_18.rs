@@ -128,6 +128,7 @@ pub(super) fn replies<E: Clone>(entries: &[E]) -> [Reply<E>; 15] {
     let snoozed = JobState::Snoozed { deliveries: 2, due_in_ms: 30, reason: "later".into() };
     [
         Reply::Jobs(JobStates {
+            copies: Vec::new(),
             states: vec![snoozed],
             keeps_outcomes: false,
             progress: Vec::new(),
@@ -140,6 +141,7 @@ pub(super) fn replies<E: Clone>(entries: &[E]) -> [Reply<E>; 15] {
         Reply::Refused(Refusal::TooMuchWork),
         Reply::Forecast(forecast.into()),
         Reply::Jobs(JobStates {
+            copies: Vec::new(),
             states: vec![JobState::Unknown],
             keeps_outcomes: true,
             progress: vec![progress.clone()],

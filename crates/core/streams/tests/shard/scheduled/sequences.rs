@@ -169,7 +169,10 @@ impl Test {
                     due_ms = old.due_ms;
                 }
             }
-            (Some(_), Naming::Made | Naming::Given(_) | Naming::Request(_)) => {
+            (
+                Some(_),
+                Naming::Made | Naming::Given(_) | Naming::Request(_) | Naming::SharedRequest(_),
+            ) => {
                 panic!("{name:?} is taken")
             }
         }

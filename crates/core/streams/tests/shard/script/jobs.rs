@@ -3,18 +3,22 @@
 use bytes::Bytes;
 use streams::command::{Command, SettlementCommand};
 use streams::delivery::Token;
-use streams::jobs::{End, Job, JobName, JobRequest, JobResult, JobState, JobStates, WaitsFor};
+use streams::jobs::{
+    CancelMany, End, Job, JobName, JobRequest, JobResult, JobState, JobStates, StateKind, WaitsFor,
+};
+use streams::letters::Whereabouts;
 use streams::query::Query;
 
 use super::{Words, list, text};
 
 impl Words {
-    /// `xstate key group id...`, `xjob key group name`, or `xtokens key group id number`.
+    /// `xstate key group id...`, `xjob key group name`, `whereabouts key group id...`, or `xtokens key group id number`.
     pub(super) fn job_query(&mut self, name: &str) -> Query {
         let key = self.bytes();
         let group = self.bytes();
         match name {
             "xstate" => Query::Jobs { key, group, ids: self.ids() },
+            "whereabouts" => Query::Whereabouts { key, group: Some(group), ids: self.ids() },
             "xjob" => Query::Job {
                 key,
                 group,
@@ -47,7 +51,8 @@ impl Words {
         JobRequest::new(self.bytes(), self.bytes())
     }
 
-    /// `xcancel key group name reason text`, `xsave key group consumer id value`, or `xcomplete key group id result`.
+    /// `xcancel key group name reason text`, `xsave key group consumer id value`, `xcomplete key group id result`,
+    /// `completeown key group consumer id result`, `cancelmany key group id... state name` or `cancelscheduled key group position...`.
     pub(super) fn job_command(&mut self, name: &str, key: Bytes) -> Command {
         let group = self.bytes();
         Command::Settlement(match name {
@@ -56,6 +61,23 @@ impl Words {
                 group,
                 job: self.job_name(),
                 reason: self.reason(),
+            },
+            "cancelmany" => SettlementCommand::CancelMany(CancelMany {
+                key,
+                group,
+                ids: self.ids(),
+                state: self.after("state", Self::bytes).and_then(|it| StateKind::named(&it)),
+                reason: self.reason(),
+            }),
+            "cancelscheduled" => {
+                SettlementCommand::CancelScheduled { key, group, positions: self.ids() }
+            }
+            "completeown" => SettlementCommand::CompleteOwn {
+                key,
+                group,
+                consumer: self.bytes(),
+                id: self.id(),
+                result: JobResult::of(self.bytes()),
             },
             "xsave" => SettlementCommand::Save {
                 key,
@@ -80,6 +102,16 @@ pub(super) fn saved(value: Option<&Bytes>) -> String {
 
 pub(super) fn shown_states(found: &JobStates) -> String {
     list(&Vec::from_iter(found.clone().into_jobs(std::iter::repeat(base::EntryId::MIN))), shown_job)
+}
+
+pub(super) fn shown_whereabouts(found: &Whereabouts) -> String {
+    let streams = list(&found.letter_streams, |it| text(&it.key));
+    let letters = found.letters.as_ref().map(|all| {
+        list(all, |letter| {
+            letter.as_ref().map_or("nil".to_owned(), |it| format!("{} {}", text(&it.key), it.id))
+        })
+    });
+    format!("in {streams} letters {}", letters.as_deref().unwrap_or("unindexed"))
 }
 
 pub(super) fn shown_job(job: &Job) -> String {

@@ -26,6 +26,7 @@ impl Words {
             }
             Some(name) => Naming::Given(name),
             None if self.take("idmp") => Naming::Request(self.job_request().scheduled_name),
+            None if self.take("request") => Naming::SharedRequest(self.job_request().into()),
             None => Naming::Made,
         };
         let no_overlap = self.take("nooverlap");

@@ -72,8 +72,8 @@ pub(super) fn step<'a>(visit: &'a Visit<'a>, bulk: Bulk) -> Result<Change<'a>, C
 }
 
 /// Any stream can be opened as one of dead letters. Its ordinary entries must stay.
-fn is_selected(filter: &Filter, fields: &Texts) -> bool {
-    DeadLetterMetadata::of(fields).is_some() && filter.matches(fields)
+fn is_selected(filter: &Filter, id: EntryId, fields: &Texts) -> bool {
+    DeadLetterMetadata::of(fields).is_some() && filter.matches(id, fields)
 }
 
 impl Bulk {
@@ -120,11 +120,11 @@ impl Job<'_> {
     }
 
     async fn question(self) -> Result<Question, CallFailure> {
-        let filter = self.visit.filter();
+        let filter = self.visit.filter().for_stream(&self.reader, &self.key).await?;
         let until = self.reader.last_id(&self.key).await?;
         let mut selection = Selection::default();
-        let count_and_skip = |fields: &Texts| {
-            if is_selected(&filter, fields) {
+        let count_and_skip = |id, fields: &Texts| {
+            if is_selected(&filter, id, fields) {
                 selection.add(fields);
             }
             false
@@ -179,11 +179,12 @@ impl Job<'_> {
         before: &BulkState,
         writer: &Backend,
     ) -> Result<BulkState, CallFailure> {
-        let filter = self.visit.filter();
+        let filter = self.visit.filter().for_stream(&self.reader, &self.key).await?;
         let cursor = Cursor::new(self.key.clone(), before.next, before.until);
-        let scanned =
-            scan(&self.reader, cursor, REDRIVE_ENTRIES_MAX as usize, |it| is_selected(&filter, it))
-                .await?;
+        let scanned = scan(&self.reader, cursor, REDRIVE_ENTRIES_MAX as usize, |id, it| {
+            is_selected(&filter, id, it)
+        })
+        .await?;
         let ids: Vec<EntryId> = scanned.found.iter().map(|(id, _)| *id).collect();
         let mut tally = before.tally;
         if !ids.is_empty() {

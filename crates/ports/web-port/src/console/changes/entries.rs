@@ -106,6 +106,7 @@ fn producer(visit: &Visit<'_>, content: &str) -> Option<RequestName> {
         name: format!("console:{}", digest.digest()).into(),
         former_name: None,
         first_wins: true,
+        scheduled_name: None,
     })
 }
 

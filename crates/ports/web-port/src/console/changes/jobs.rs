@@ -3,7 +3,7 @@
 use maud::html;
 use port_common::failure::CallFailure;
 use port_common::group::GroupCall;
-use port_common::group::selected::{JobSelection, Rest, Step};
+use port_common::group::selection::{JobSelection, Rest, Step};
 use port_common::rights::Operation;
 
 use super::change::{Change, Next, Preview};

@@ -93,7 +93,10 @@ fn example_commands(redis_cli: &str) -> String {
 fn stream_row(group: &GroupFigures) -> Markup {
     let key = &group.dead_letter_key;
     html! {
-        td { (parts::named_link(&Link::dead_letters_of(key, &group.key, &group.group), key)) }
+        td {
+            @let link = Link::dead_letters_of(key, &group.key, &group.group);
+            @if key.is_empty() { a href=(link) { "A former one" } } @else { (parts::named_link(&link, key)) }
+        }
         td { (parts::group_of_stream(&group.key, &group.group)) }
         td.number { (parts::dead_letters_count(group.own_dead_letters, group.dead_letters)) }
     }
@@ -121,7 +124,7 @@ impl Subject<'_> {
             (self.origin())
             (reasons)
             form method="post" action=(self.to(Action::Redrive)) {
-                (form::inner_search(&self.link_with(&FIXED_PARAMS), &form::search_in_fields(visit.params.get("q"))))
+                (form::inner_search(&self.link_with(&FIXED_PARAMS), form::search_in_fields(visit.params.get("q"))))
                 (parts::card("letters", "Dead letters", self.letters(&listing)))
             }
         };
@@ -134,7 +137,8 @@ impl Subject<'_> {
             @if let (Ok(key), Ok(group)) = (self.visit.name("source"), self.visit.name("group")) {
                 p.muted #origin {
                     "Only those that " (parts::group_of_stream(&key, &group)) " has given up. "
-                    a href=(self.link_with(&["q", "reason"])) { "Show those of all groups" } "."
+                    a href=(self.link_with(&["q", "reason"])) { "Show those of all groups" } ", or "
+                    a href=(Link::dead_jobs(&key, &group)) { "its dead jobs in all streams that it has used" } "."
                 }
             }
         }
@@ -142,11 +146,11 @@ impl Subject<'_> {
 
     /// A link for each frequent reason among the dead letters that match the rest of the filter.
     async fn reasons(&self, backend: &Backend) -> Result<Markup, CallFailure> {
-        let filter = self.visit.filter().with_any_reason();
+        let filter = self.visit.filter().with_any_reason().for_stream(backend, &self.key).await?;
         let mut counts: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
-        let count_and_skip = |letter: &Texts| {
+        let count_and_skip = |id, letter: &Texts| {
             if let Some(metadata) =
-                DeadLetterMetadata::of(letter).filter(|_| filter.matches(letter))
+                DeadLetterMetadata::of(letter).filter(|_| filter.matches(id, letter))
             {
                 *counts.entry(reasons::headline(&metadata.reason)).or_default() += 1;
             }

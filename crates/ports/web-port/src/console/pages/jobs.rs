@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use port_common::failure::{CallFailure, Code};
 use port_common::group::GroupCall;
-use port_common::group::selected::{DEAD, SelectedJob, Step};
+use port_common::group::selection::{SelectedJob, Step};
 use port_common::rights::Operation;
-use streams::jobs::{End, JobState};
+use streams::jobs::{End, JobState, StateKind};
 
 use super::holds;
 use crate::console::job_selection::{self, PARAMS};
@@ -14,7 +14,7 @@ use crate::console::view::layout::Page;
 use crate::console::view::link::Link;
 use crate::console::view::routes::{Action, View};
 use crate::console::view::table::{Column, table};
-use crate::console::view::{fields, parts};
+use crate::console::view::{fields, names, parts};
 use crate::console::visit::Visit;
 
 const PAGE_JOBS: usize = 50;
@@ -43,7 +43,7 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
             span.label { "State" }
             select name="state" {
                 option value="" { "Any" }
-                @for name in JobState::NAMES {
+                @for name in StateKind::ALL.map(StateKind::name) {
                     option selected[visit.params.get("state") == Some(name)] { (name) }
                 }
             }
@@ -51,11 +51,18 @@ pub(crate) async fn show(visit: &Visit<'_>) -> Result<Page, CallFailure> {
         @for input in &inputs { (input) }
     };
     let body = html! {
-        (form::search(&Link::jobs(&call.key, &call.group), search))
-        (parts::card("jobs", "Jobs", list))
+        form method="post" action=(to(&call, Action::CancelJobs)) {
+            (form::inner_search(&Link::jobs(&call.key, &call.group), search))
+            (parts::card("jobs", "Jobs", list))
+        }
     };
     Ok(Page::new(View::Streams, "Jobs", body)
         .below(Link::group(&call.key, &call.group), &call.group))
+}
+
+/// The link has no selection: the form sends that as it is typed, whether or not the list shows it yet.
+fn to(call: &GroupCall, action: Action) -> Link {
+    Link::change(action, &call.key).name("group", &call.group)
 }
 
 async fn list(visit: &Visit<'_>, call: &GroupCall) -> Result<Markup, CallFailure> {
@@ -63,16 +70,13 @@ async fn list(visit: &Visit<'_>, call: &GroupCall) -> Result<Markup, CallFailure
     let Step { found, rest } =
         call.list_jobs(&selection, job_selection::rest(visit)?, PAGE_JOBS).await?;
     let first = visit.repeating(Link::jobs(&call.key, &call.group), &PARAMS);
-    let to = |action| {
-        visit.repeating(Link::change(action, &call.key).name("group", &call.group), &PARAMS)
-    };
     let may = |operation| visit.client.may_use(operation, &call.key);
-    let is_dead = selection.state == Some(DEAD);
+    let is_dead = selection.state == Some(StateKind::Dead);
     let can_cancel = found.iter().any(|it| it.job.state.is_open()) || is_dead;
     Ok(html! {
         div.tools {
             @if can_cancel && !job_selection::conditions(visit).is_empty() && may(Operation::CancelJob) {
-                (form::button(&to(Action::CancelJobs), "Cancel all matches"))
+                button { "Cancel all matches" }
             }
             @if visit.params.has("at") { (parts::link_button(&first, "First page")) }
             @if let Some(rest) = rest { (parts::link_button(&first.with("at", job_selection::position(rest)), "Next page")) }
@@ -85,15 +89,13 @@ async fn list(visit: &Visit<'_>, call: &GroupCall) -> Result<Markup, CallFailure
             (parts::empty("No job was found.", None))
         }
         @if is_dead && may(Operation::Redrive) {
-            form method="post" action=(to(Action::RedriveJobs)) {
-                (form::redrive_options())
-                div { button { "Redrive all matches" } }
-            }
+            (form::redrive_options())
+            div { button formaction=(to(call, Action::RedriveJobs)) { "Redrive all matches" } }
         }
     })
 }
 
-fn row(call: &GroupCall, SelectedJob { job, id, fields, .. }: &SelectedJob) -> Markup {
+fn row(call: &GroupCall, SelectedJob { job, fields, .. }: &SelectedJob) -> Markup {
     let reason = match &job.state {
         JobState::Retrying { reason, .. }
         | JobState::Parked { reason }
@@ -103,7 +105,10 @@ fn row(call: &GroupCall, SelectedJob { job, id, fields, .. }: &SelectedJob) -> M
         _ => None,
     };
     html! {
-        td.id { a.name href=(Link::entry(&call.key, id)) { (id) } }
+        td.id {
+            @if let Some(id) = job.id { a.name href=(Link::entry(&call.key, id)) { (id) } }
+            @if let JobState::Scheduled { name, .. } = &job.state { (names::short(name)) }
+        }
         td { span.tag { (job.state.name()) } (holds::reason(reason.filter(|it| !it.is_empty()))) }
         td { (fields::preview(fields)) (fields::saved(job.progress.saved.as_ref())) }
     }

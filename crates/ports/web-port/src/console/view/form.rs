@@ -203,11 +203,11 @@ pub(crate) fn search(target: &Link, inputs: impl Render) -> Markup {
 }
 
 /// Renders a search inside a form whose other buttons change something. They then act on the text as it is typed.
-pub(crate) fn inner_search(target: &Link, input: &Input) -> Markup {
+pub(crate) fn inner_search(target: &Link, inputs: impl Render) -> Markup {
     html! {
         div.search #search role="search" {
             (parts::hidden(target))
-            (input)
+            (inputs)
             button formmethod="get" formaction=(target.page) { "Show" }
         }
     }

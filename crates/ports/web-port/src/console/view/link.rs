@@ -53,9 +53,17 @@ impl Link {
         Self::to(View::DeadLetters).name("key", key)
     }
 
-    /// The dead letters of one group in the stream `dead`, which other groups may share.
+    /// The dead letters of one group in the stream `dead`, which other groups may share. `dead` is empty if the group has only
+    /// former dead-letter streams.
     pub(crate) fn dead_letters_of(dead: &[u8], key: &[u8], group: &[u8]) -> Self {
+        if dead.is_empty() {
+            return Self::dead_jobs(key, group);
+        }
         Self::dead_letters(dead).name("source", key).name("group", group)
+    }
+
+    pub(crate) fn dead_jobs(key: &[u8], group: &[u8]) -> Self {
+        Self::jobs(key, group).with("state", "dead")
     }
 
     pub(crate) fn export(key: &[u8]) -> Self {

@@ -26,6 +26,7 @@ impl KeyCommand {
                 .costing(Returns::WholeKey(key), Adds::Nothing, Visits::Key(to))
                 .in_role(Role::MayAppend)
                 .creating(to)
+                .reading(Reads::Renamed)
                 .routed(Routing::KeysTogether),
             Self::Copy { key, to, .. } => grows(Feature::Released, Two(key, to))
                 .costing(Returns::WholeKey(key), Adds::Copy { key, to }, Visits::OwnKeys)

@@ -12,7 +12,7 @@ use crate::api::named_keys::Keys::One;
 impl ScheduleCommand {
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
-            Self::Add(schedule) => grows(Feature::Released, One(&schedule.key))
+            Self::Add(schedule) => grows(schedule.naming.feature(), One(&schedule.key))
                 .costing(Returns::Little, Adds::Scheduled, Visits::Nothing)
                 .in_role(Role::MayAppend)
                 .creating(&schedule.key)

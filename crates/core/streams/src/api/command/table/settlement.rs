@@ -8,11 +8,12 @@ use bytes::Bytes;
 use crate::api::command::SettlementCommand;
 use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, Reach, Role, changes, grows};
-use crate::api::jobs::JobName;
+use crate::api::jobs::{CancelMany, JobName, JobResult};
 use crate::api::limits::REDRIVE_ENTRIES_MAX;
 use crate::api::named_keys::Keys::One;
 
 impl SettlementCommand {
+    #[expect(clippy::too_many_lines, reason = "a table with one row for each command")]
     pub(super) fn properties(&self) -> Properties<'_> {
         match self {
             Self::Ack { key, group, ids } => changes(Feature::Released, One(key))
@@ -28,17 +29,32 @@ impl SettlementCommand {
                 .changing(ids)
                 .reading(Reads::Entries(ids))
                 .deleting(ids),
-            Self::Complete { key, group, id, result } => changes(Feature::Released, One(key))
-                .costing(Returns::Little, Adds::Outcomes(group, 1), Visits::Nothing)
-                .in_role(Role::Acknowledgement)
+            Self::Complete { key, group, id, result } => {
+                completes(Feature::Released, key, group, id, result)
+            }
+            Self::CompleteOwn { key, group, consumer, id, result } => {
+                completes(Feature::RulesV19, key, group, id, result).with(consumer)
+            }
+            Self::Cancel { key, group, job, reason } => {
+                let row = cancels(Feature::Released, key, group, 1)
+                    .with(reason)
+                    .reading(Reads::Cancelled(group, job));
+                match job {
+                    JobName::Id(id) => row.changing(slice::from_ref(id)),
+                    JobName::Request(_) => row.with_bytes(job.bytes()),
+                }
+            }
+            Self::CancelMany(CancelMany { key, group, ids, reason, .. }) => {
+                cancels(Feature::RulesV19, key, group, ids.len())
+                    .with(reason)
+                    .changing(ids)
+                    .reading(Reads::CancelledMany(group, ids))
+            }
+            Self::CancelScheduled { key, group, positions } => changes(Feature::RulesV19, One(key))
+                .costing(Returns::Little, Adds::Pages(2 * positions.len()), Visits::Nothing)
                 .with(group)
-                .with_bytes(result.value().map_or(0, Bytes::len))
-                .changing(slice::from_ref(id))
+                .changing(positions)
                 .keeping_entries(),
-            Self::Cancel { key, group, job, reason } => cancels(key, group, job)
-                .with(group)
-                .with(reason)
-                .reading(Reads::Cancelled(group, job)),
             Self::Save { key, group, consumer, id, value } => {
                 saves(key, id).with(group).with(consumer).with(value)
             }
@@ -91,18 +107,26 @@ fn saves<'a>(key: &'a Bytes, id: &'a base::EntryId) -> Properties<'a> {
         .changing(slice::from_ref(id))
 }
 
-fn cancels<'a>(key: &'a Bytes, group: &'a Bytes, job: &'a JobName) -> Properties<'a> {
-    let row = |feature| {
-        changes(feature, One(key)).costing(
-            Returns::JobState,
-            Adds::Cancelled { key, group },
-            Visits::Nothing,
-        )
-    };
-    match job {
-        JobName::Id(id) => row(Feature::Released).changing(slice::from_ref(id)),
-        JobName::Request(_) => row(Feature::Released).with_bytes(job.bytes()),
-    }
+fn completes<'a>(
+    feature: Feature,
+    key: &'a Bytes,
+    group: &'a Bytes,
+    id: &'a base::EntryId,
+    result: &JobResult,
+) -> Properties<'a> {
+    changes(feature, One(key))
+        .costing(Returns::Little, Adds::Outcomes(group, 1), Visits::Nothing)
+        .in_role(Role::Acknowledgement)
+        .with(group)
+        .with_bytes(result.value().map_or(0, Bytes::len))
+        .changing(slice::from_ref(id))
+        .keeping_entries()
+}
+
+fn cancels<'a>(feature: Feature, key: &'a Bytes, group: &'a Bytes, count: usize) -> Properties<'a> {
+    changes(feature, One(key))
+        .costing(Returns::JobState, Adds::Cancelled { key, group, count }, Visits::Nothing)
+        .with(group)
 }
 
 /// A command that redrives up to `count` dead letters of the stream `key`.

@@ -6,7 +6,7 @@ use crate::api::command::StreamCommand;
 use crate::api::command::costs::{Adds, Reads, Returns, Visits, Work};
 use crate::api::command::properties::{Properties, changes};
 use crate::api::erasure::{Erasable, Erasure};
-use crate::api::limits::{ERASED_JOBS_MAX, EXPIRED_OUTCOMES_MAX};
+use crate::api::limits::{ERASED_JOBS_MAX, EXPIRED_OUTCOMES_MAX, LINK_STEP_MAX};
 use crate::api::named_keys::Keys::One;
 
 impl StreamCommand {
@@ -40,6 +40,9 @@ impl StreamCommand {
             Self::ExpireOutcomes { key } => changes(Feature::Released, One(key))
                 .costing(Returns::Little, Adds::Pages(EXPIRED_OUTCOMES_MAX), Visits::Nothing)
                 .working(Work::InReply),
+            Self::TidyLinks { key } => changes(Feature::RulesV19, One(key))
+                .costing(Returns::Little, Adds::Pages(2 * LINK_STEP_MAX), Visits::Nothing)
+                .reading(Reads::Unindexed),
             Self::Erase(Erasure { key, of, ids, from_group }) => {
                 let entries = if *of == Erasable::Scheduled { &[] } else { &ids[..] };
                 changes(Feature::Released, One(key))

@@ -226,8 +226,18 @@ impl Subject<'_> {
         })
     }
 
-    /// Searches a group's dead letters for the entry.
     async fn find_letter(&self, group: &GroupStatus) -> Result<Letter, CallFailure> {
+        let backend = self.visit.client.doing(Operation::GetJobs)?;
+        let found = backend.whereabouts(&self.key, Some(&group.info.name), vec![self.id]).await?;
+        Ok(match found.and_then(|it| it.letters?.pop()) {
+            Some(Some(letter)) => Letter::Found(Link::entry(&letter.key, letter.id)),
+            Some(None) => Letter::Missing,
+            None => self.search_letter(group).await?,
+        })
+    }
+
+    /// Searches a group's dead letters for the entry, while they are not indexed.
+    async fn search_letter(&self, group: &GroupStatus) -> Result<Letter, CallFailure> {
         let Some(key) = dead_letter_key(group) else { return Ok(Letter::Missing) };
         let perhaps = Letter::Perhaps(
             Link::dead_letters_of(key, &self.key, &group.info.name)
@@ -240,7 +250,7 @@ impl Subject<'_> {
             it.stream == self.key && it.id == self.id && it.group == group.info.name
         };
         let is_its_letter =
-            |letter: &Texts| DeadLetterMetadata::of(letter).is_some_and(is_its_metadata);
+            |_, letter: &Texts| DeadLetterMetadata::of(letter).is_some_and(is_its_metadata);
         let backend = self.visit.client.doing(Operation::RangeBack)?;
         let scanned =
             scan(&backend, Cursor::back_from(key.clone(), None), 1, is_its_letter).await?;
