@@ -35,12 +35,14 @@ impl State {
             return;
         };
         let Some(key) = self.keys.loaded.get(&number) else { return };
-        let saved_items = self.running.saved_items + key.items_count(savepoint.items_max);
+        let items = key.clone_items(self.rules, savepoint.items_max);
+        let saved_items = self.running.saved_items + items.copied;
         if saved_items > savepoint.items_max {
             self.running.savepoint = None;
             return;
         }
         self.running.saved_items = saved_items;
+        self.running.shared_items += items.shared;
         savepoint.keys.insert(number, key.clone_without_elements().into());
         if key.collection().is_some() {
             savepoint.elements.insert(number, Vec::new());

@@ -1,11 +1,13 @@
 //! A savepoint keeps each key as it was before its first change, so that a transaction or script can be
-//! undone. It lasts for a part of one command, and is in no checkpoint.
+//! undone. It lasts for a part of one command, and is in no checkpoint. The long lists of a stream are
+//! [shared](crate::data::containers::shared_map) with its clone, so only their changed parts are copied.
 
 use std::collections::BTreeMap;
 
 use crate::api::activity::Activity;
 use crate::api::id::StreamNumber;
-use crate::api::limits::PAGE_BLOCKS;
+use crate::api::limits::{PAGE_BLOCKS, SAVED_LEAF_ITEMS};
+use crate::api::rules::{Behaviour, Rules};
 use crate::api::schedule::ExpiredScheduled;
 use crate::data::key::Key;
 use crate::data::values::collection::Former;
@@ -23,6 +25,9 @@ const SCHEDULED_PER_ITEM: u64 = 8;
 
 /// How many delivery timestamps take as long to copy as one item.
 const TIMES_PER_ITEM: u64 = 16;
+
+/// How many items in the leaf of a shared list take as long to copy as one item.
+const LEAF_ITEMS_PER_ITEM: u64 = 16;
 
 /// What is needed to return to an earlier state.
 #[derive(Clone, Debug)]
@@ -50,28 +55,40 @@ impl Savepoint {
     }
 }
 
+/// The approximate number of items in a clone of a key. They are the same on all replicas, whatever those have folded or saved.
+#[derive(Clone, Copy, Default)]
+pub(super) struct CloneItems {
+    /// Those that it copies.
+    pub(super) copied: u64,
+    /// Those that it shares with the original.
+    pub(super) shared: u64,
+}
+
 impl Key {
-    /// The approximate number of items that a savepoint copies when it clones this key. It is the
-    /// same on all replicas, whatever they have folded or saved. The count ends once it is beyond `max`.
-    pub(super) fn items_count(&self, max: u64) -> u64 {
-        let Some(stream) = self.stream() else { return RECORD_ITEMS };
-        let groups = stream.groups.values().take((max / RECORD_ITEMS) as usize).map(|group| {
-            RECORD_ITEMS
-                + group.blocked_count()
+    /// The count ends once it is beyond `max`.
+    pub(super) fn clone_items(&self, rules: Rules, max: u64) -> CloneItems {
+        let mut items = CloneItems { copied: RECORD_ITEMS, shared: 0 };
+        let Some(stream) = self.stream() else { return items };
+        let mut in_last_leaves = 0;
+        for group in stream.groups.values().take((max / RECORD_ITEMS) as usize) {
+            items.copied += RECORD_ITEMS + group.consumers.len() as u64;
+            let listed = group.blocked_count()
                 + group.reasons_count()
                 + group.delivery_times_count() / TIMES_PER_ITEM
-                + (group.pending.len()
-                    + group.consumers.len()
-                    + group.cancelled_count()
-                    + group.marks_count()) as u64
-        });
+                + (group.pending.len() + group.cancelled_count() + group.marks_count()) as u64;
+            items.shared += listed;
+            in_last_leaves += listed.min(SAVED_LEAF_ITEMS);
+        }
         let scheduled =
             stream.timetable.as_ref().map_or(0, |it| it.entries.len() + it.outcomes.count());
-        RECORD_ITEMS
-            + groups.sum::<u64>()
-            + stream.idempotence.len() as u64
+        items.shared += stream.idempotence.len() as u64
             + scheduled / SCHEDULED_PER_ITEM
-            + stream.blocks_count() / PAGE_BLOCKS
-            + stream.tail_span().map_or(0, |tail| tail.bytes / BYTES_PER_ITEM)
+            + stream.blocks_count() / PAGE_BLOCKS;
+        items.copied += stream.tail_span().map_or(0, |tail| tail.bytes / BYTES_PER_ITEM);
+        if rules.has(Behaviour::SharedSavepoints) {
+            CloneItems { copied: items.copied + in_last_leaves / LEAF_ITEMS_PER_ITEM, ..items }
+        } else {
+            CloneItems { copied: items.copied + items.shared, shared: 0 }
+        }
     }
 }

@@ -5,6 +5,7 @@ use base::{Entropy, NodeId, SeededEntropy};
 use bytes::Bytes;
 use streams::command::{Command, Stamp, Step};
 use streams::error::{Fault, Refusal};
+use streams::query::Query;
 use streams::reply::{Entry, Reply};
 use streams::restriction::Restriction;
 use streams::scripting::{Edition, Effect, Item, KeyScope, Message, Script, ScriptRefusal};
@@ -41,7 +42,12 @@ impl Dialect for Lines {
     }
 
     fn value_of(&self, reply: &Reply<Entry>) -> Value {
-        Value::Bulk(shown(reply).into())
+        let text = shown(reply).into();
+        if matches!(reply, Reply::Refused(it) if it.is_failed_condition()) {
+            Value::Error(text)
+        } else {
+            Value::Bulk(text)
+        }
     }
 }
 
@@ -207,6 +213,44 @@ fn an_undeclared_key_does_not_grow_while_memory_is_short() {
         shard.state.apply_with(Some(&Lines), restriction, &NoBlocks, NOW, &script).unwrap().reply;
     assert_eq!(reply, Reply::Refused(Refusal::OutOfMemory(NodeId(2))));
     assert_eq!((shard.state.keys_count(), shard.state.counters().cross_slot_uses), (0, 1));
+}
+
+#[test]
+fn a_script_is_undone_however_many_jobs_and_request_ids_its_stream_has() {
+    for policy in ["keepoutcomes 9000", "orderby k", "fairby k"] {
+        let mut shard = Stored::default();
+        shard.apply(NOW, &command(&format!("ensure s g 0 ackwait 9000 {policy}")));
+        for number in 1..=2500 {
+            shard.apply(
+                NOW,
+                &command(&format!("xadd s idmp p{number} 1 {number} k {}", number % 1200)),
+            );
+        }
+        shard.apply(NOW, &command("xreadgroup group g ann count 2200 streams s >"));
+        let before = shard.state.hash();
+        let failing = script(
+            "redis.call('xack', 's g 1 700')
+             redis.call('xadd s idmp q 1 3000 k 1')
+             redis.call('xreadgroup group g bob count 5 streams s >')
+             redis.call('xadd s iflast 0 * k 1')",
+        );
+        assert!(matches!(run(&mut shard, failing).reply, Reply::Refused(_)), "{policy}");
+        assert_eq!(shard.state.hash(), before, "{policy}");
+        assert_eq!(shard.apply(NOW, &command("xack s g 1 700")), Reply::Count(2), "{policy}");
+    }
+}
+
+#[test]
+fn a_failed_condition_undoes_a_script_unless_the_script_catches_it() {
+    for (call, length) in [("call", 1), ("pcall", 0)] {
+        let mut shard = Stored::default();
+        shard.apply(NOW, &command("xadd a 1 f v"));
+        let text =
+            format!("redis.call('xdel', 'a 1') return redis.{call}('xadd a iflast 0 * f v')");
+        run(&mut shard, Script { keys: vec!["a".into()], ..script(&text) });
+        let query = Query::Length { key: "a".into() };
+        assert_eq!(shard.load_and_answer(NOW, &query), Reply::Count(length), "{call}");
+    }
 }
 
 #[test]

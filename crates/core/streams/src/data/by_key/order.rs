@@ -14,8 +14,7 @@
 //! PRIORITYBY works as FAIRBY does, but a key has a queue for each level: see [`super::discipline`].
 
 use std::cmp::Reverse;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::mem::discriminant;
 use std::ops::RangeInclusive;
 
@@ -28,6 +27,8 @@ use super::turns::Turns;
 use crate::api::priority::Level;
 use crate::data::containers::checksum::{HashSum, Summand, hash_of};
 use crate::data::containers::chunks::ChunkMap;
+use crate::data::containers::shared_map::SharedMap;
+use crate::data::containers::shared_set::SharedSet;
 use crate::data::groups::claim_order::RetryTurn;
 use crate::data::heap::{HeapBytes, forest_bytes, free_if_empty};
 
@@ -95,12 +96,12 @@ pub(crate) struct Order {
     /// The key of each pending or blocked entry. Omits pending entries without a key: they hold nothing
     /// back.
     pub(crate) keys: ChunkMap<EntryId, Key, KEY_CHUNK_ITEMS, HashSum>,
-    queues: BTreeMap<u64, KeyQueue>,
-    ready: BTreeSet<EntryId>,
-    blocking: BTreeSet<(Reverse<usize>, EntryId)>,
-    largest: BTreeSet<(Reverse<usize>, u64)>,
-    passed_over: BTreeSet<(u64, RetryTurn, EntryId)>,
-    unknown: BTreeSet<EntryId>,
+    queues: SharedMap<u64, KeyQueue>,
+    ready: SharedSet<EntryId>,
+    blocking: SharedSet<(Reverse<usize>, EntryId)>,
+    largest: SharedSet<(Reverse<usize>, u64)>,
+    passed_over: SharedSet<(u64, RetryTurn, EntryId)>,
+    unknown: SharedSet<EntryId>,
     blocked_count: u64,
     /// How many of `unknown` are blocked.
     unknown_blocked_count: usize,
@@ -234,8 +235,12 @@ impl Order {
         }
     }
 
-    pub(crate) fn unknown(&self) -> impl ExactSizeIterator<Item = EntryId> {
+    pub(crate) fn unknown(&self) -> impl Iterator<Item = EntryId> {
         self.unknown.iter().copied()
+    }
+
+    pub(crate) fn unknown_count(&self) -> usize {
+        self.unknown.len()
     }
 
     /// The number of entries that hold a key which is unknown.
@@ -458,15 +463,11 @@ impl Order {
     }
 
     /// Adds pending entries that the order doesn't have, and whose keys have yet to be read.
-    pub(super) fn insert_unknown(&mut self, mut ids: BTreeSet<EntryId>) {
+    pub(super) fn insert_unknown(&mut self, ids: BTreeSet<EntryId>) {
         for id in &ids {
             self.keys.insert(*id, Key::Unknown);
         }
-        if ids.len() > self.unknown.len() {
-            self.unknown.append(&mut ids);
-        } else {
-            self.unknown.extend(ids);
-        }
+        self.unknown.extend(ids);
     }
 
     /// Changes the queue of a key.
@@ -477,19 +478,21 @@ impl Order {
             let all = self.queues.range(discipline.queues_of_key(hash));
             other_levels = Load::of(all.filter(|(it, _)| **it != hash).map(|(_, queue)| queue));
         }
-        let mut queue = match self.queues.entry(hash) {
-            Entry::Occupied(queue) => queue,
-            Entry::Vacant(place) => place.insert_entry(KeyQueue::default()),
-        };
-        let load_before = other_levels.with(queue.get());
+        let mut new = KeyQueue::default();
+        let present = self.queues.get_mut(&hash);
+        let is_new = present.is_none();
+        let queue = present.unwrap_or(&mut new);
+        let load_before = other_levels.with(queue);
         let before = load_before.standing(discipline.per_key());
-        let wanted_turn = queue.get().wants_turn(before);
-        change(queue.get_mut());
-        let load_after = other_levels.with(queue.get());
+        let wanted_turn = queue.wants_turn(before);
+        change(queue);
+        let load_after = other_levels.with(queue);
         let after = load_after.standing(discipline.per_key());
-        let wants_turn = queue.get().wants_turn(after);
-        if queue.get().is_empty() {
-            queue.remove();
+        let wants_turn = queue.wants_turn(after);
+        if queue.is_empty() {
+            self.queues.remove(&hash);
+        } else if is_new {
+            self.queues.insert(hash, new);
         }
         self.count_blocked(hash, load_before.blocked_count, load_after.blocked_count);
         self.follow(before, after);

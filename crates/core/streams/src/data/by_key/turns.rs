@@ -1,10 +1,9 @@
 //! The line in which the ready keys of a group with FAIRBY or PRIORITYBY wait for their turns. A key is the hash
 //! of its queue.
 
-use std::collections::BTreeMap;
-
 use super::discipline::Discipline;
 use crate::data::containers::number_queue::NumberQueue;
+use crate::data::containers::shared_map::SharedMap;
 use crate::data::heap::HeapBytes;
 
 /// The keys that may have an entry delivered, the next one first.
@@ -12,14 +11,16 @@ use crate::data::heap::HeapBytes;
 pub(crate) struct Turns {
     pub(crate) line: NumberQueue,
     /// The place of each key, derived from `line`.
-    places: BTreeMap<u64, u64>,
+    places: SharedMap<u64, u64>,
 }
 
 impl Turns {
     /// Puts a key behind the others of its level, unless it has a place.
     pub(super) fn join(&mut self, key: u64, discipline: Discipline) {
         let places = discipline.places_of(key);
-        self.places.entry(key).or_insert_with(|| self.line.push_back_within(&places, key));
+        if !self.places.contains_key(&key) {
+            self.places.insert(key, self.line.push_back_within(&places, key));
+        }
     }
 
     pub(super) fn leave(&mut self, key: u64) {
@@ -44,7 +45,7 @@ impl Turns {
 
     pub(super) fn clear(&mut self) {
         self.line.retain(|_, _| false);
-        self.places.clear();
+        self.places = SharedMap::default();
     }
 
     /// Derives the places after the line was loaded. Returns `false` if it has a key twice, or among those

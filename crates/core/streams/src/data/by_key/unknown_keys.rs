@@ -24,7 +24,7 @@ impl Group {
     }
 
     pub(crate) fn unknown_keys_count(&self) -> u64 {
-        self.order.as_ref().map_or(0, |order| order.unknown().len() as u64)
+        self.order.as_ref().map_or(0, |order| order.unknown_count() as u64)
     }
 
     pub(crate) fn has_unknown_key(&self, id: EntryId) -> bool {

@@ -6,19 +6,20 @@
 //! bound ── chunk                                      and > every key of the chunk before
 //! ```
 
-use std::collections::BTreeMap;
-use std::ops::{Bound, Range, RangeInclusive};
+use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
 
 use super::checksum::Checksum;
+use super::shared_map::SharedMap;
+use super::shared_vec::{OVERHEAD_BYTES, SharedVec};
 use super::spare;
 use crate::data::heap::{HeapBytes, free_if_empty};
 use crate::data::steps;
 
 /// A map from `K` to `V` in chunks of at most `MAX` items, with the [`Checksum`] `C`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ChunkMap<K, V, const MAX: usize, C = ()> {
     checksum: C,
-    chunks: BTreeMap<K, Chunk<K, V>>,
+    chunks: SharedMap<K, Chunk<K, V>>,
     len: usize,
     /// The total capacity of all chunks, in items.
     capacity: usize,
@@ -35,10 +36,10 @@ struct Chunk<K, V> {
     changed: bool,
     /// Whether a checkpoint contains the chunk, perhaps in an older version.
     stored: bool,
-    items: Vec<(K, V)>,
+    items: SharedVec<(K, V)>,
 }
 
-impl<K: Ord, V> Chunk<K, V> {
+impl<K: Ord + Clone, V: Clone> Chunk<K, V> {
     fn note_change(&mut self, bound: K, changed: &mut Vec<K>) {
         if !std::mem::replace(&mut self.changed, true) {
             changed.push(bound);
@@ -63,21 +64,6 @@ impl<K: Ord, V> Chunk<K, V> {
     }
 }
 
-impl<K: Clone, V: Clone, const MAX: usize, C: Copy> Clone for ChunkMap<K, V, MAX, C> {
-    fn clone(&self) -> Self {
-        let chunks = self.chunks.clone();
-        // A cloned chunk lacks the spare room of its original.
-        let capacity = chunks.values().map(|chunk| chunk.items.capacity()).sum();
-        Self {
-            chunks,
-            capacity,
-            changed: self.changed.clone(),
-            removed: self.removed.clone(),
-            ..*self
-        }
-    }
-}
-
 /// The changes since the last checkpoint.
 pub(crate) struct Changes<'a, K, V> {
     /// The changed chunks: the number and all items of each.
@@ -90,7 +76,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Default> Default for ChunkMap<K, V, 
     fn default() -> Self {
         Self {
             checksum: C::default(),
-            chunks: BTreeMap::new(),
+            chunks: SharedMap::default(),
             len: 0,
             capacity: 0,
             number_next: 0,
@@ -100,12 +86,9 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Default> Default for ChunkMap<K, V, 
     }
 }
 
-impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, C> {
+impl<K: Ord + Copy, V: Clone, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, C> {
     /// A copy that no checkpoint contains yet.
-    pub(crate) fn copy(&self) -> Self
-    where
-        V: Clone,
-    {
+    pub(crate) fn copy(&self) -> Self {
         let mut copy = Self::default();
         for (key, value) in self.iter() {
             copy.insert(*key, value.clone());
@@ -119,7 +102,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
 
     pub(crate) fn get(&self, key: &K) -> Option<&V> {
         steps::count();
-        let (_, chunk) = self.chunks.range(..=key).next_back()?;
+        let (_, chunk) = self.chunks.at_or_before(key)?;
         let at = chunk.items.binary_search_by(|(mine, _)| mine.cmp(key)).ok()?;
         Some(&chunk.items[at].1)
     }
@@ -143,7 +126,8 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
     ) where
         V: Copy + PartialEq,
     {
-        for (bound, chunk) in self.chunks.range_mut(self.bound_of(*keys.start())..=*keys.end()) {
+        for bound in &self.bounds_within(self.bound_of(*keys.start())..=*keys.end()) {
+            let chunk = self.chunks.get_mut(bound).expect("it was just found");
             for at in chunk.positions_of(keys) {
                 steps::count();
                 let (key, before) = chunk.items[at];
@@ -161,7 +145,8 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
     /// Removes the items that `keeps` refuses, in one pass over the whole map.
     pub(crate) fn retain(&mut self, mut keeps: impl FnMut(&K, &V) -> bool) {
         let mut emptied = Vec::new();
-        for (bound, chunk) in &mut self.chunks {
+        for bound in &self.bounds_within(..) {
+            let chunk = self.chunks.get_mut(bound).expect("it was just found");
             let len_before = self.len;
             chunk.change(&mut self.capacity, |items| {
                 for (key, value) in items.extract_if(.., |(key, value)| !keeps(key, value)) {
@@ -179,6 +164,10 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
         emptied.iter().for_each(|bound| drop(self.drop_chunk(bound)));
     }
 
+    fn bounds_within(&self, keys: impl RangeBounds<K>) -> Vec<K> {
+        self.chunks.range(keys).map(|(bound, _)| *bound).collect()
+    }
+
     /// The number of keys in a range. It takes one step for each chunk.
     pub(crate) fn count_within(&self, keys: &RangeInclusive<K>) -> usize {
         let mut chunks =
@@ -190,7 +179,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
 
     /// The bound of the chunk to which a key belongs, or the key itself if it lies below all chunks.
     fn bound_of(&self, key: K) -> K {
-        self.chunks.range(..=key).next_back().map_or(key, |(bound, _)| *bound)
+        self.chunks.at_or_before(&key).map_or(key, |(bound, _)| *bound)
     }
 
     pub(crate) fn checksum(&self) -> C {
@@ -218,7 +207,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.chunks.values().flat_map(|chunk| &chunk.items).map(|(key, value)| {
+        self.chunks.values().flat_map(|chunk| chunk.items.iter()).map(|(key, value)| {
             steps::count();
             (key, value)
         })
@@ -252,24 +241,20 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         steps::count();
         self.checksum.add(&key, &value);
-        // Most keys arrive in order, and need no search.
-        if let Some(mut last) = self.chunks.last_entry()
-            && last.get().items.len() < MAX
-            && last.get().items.last().is_some_and(|(greatest, _)| *greatest < key)
-        {
-            let bound = *last.key();
-            last.get_mut().note_change(bound, &mut self.changed);
-            last.get_mut().change(&mut self.capacity, |items| items.push((key, value)));
-            self.len += 1;
-            return None;
-        }
         if self.chunks.first_key_value().is_none_or(|(bound, _)| key < *bound) {
             self.first_bound_at(key);
         }
         let (&bound, chunk) =
-            self.chunks.range_mut(..=key).next_back().expect("the first bound is low enough");
+            self.chunks.at_or_before_mut(&key).expect("the first bound is low enough");
         chunk.note_change(bound, &mut self.changed);
-        match chunk.items.binary_search_by(|(mine, _)| mine.cmp(&key)) {
+        // Most keys arrive in order, and need no search.
+        let is_greatest = chunk.items.last().is_none_or(|(greatest, _)| *greatest < key);
+        let place = if is_greatest {
+            Err(chunk.items.len())
+        } else {
+            chunk.items.binary_search_by(|(mine, _)| mine.cmp(&key))
+        };
+        match place {
             Ok(at) => {
                 self.checksum.subtract(&key, &chunk.items[at].1);
                 return Some(std::mem::replace(&mut chunk.items[at].1, value));
@@ -286,8 +271,9 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
     /// Lowers the bound of the first chunk to `key`, which is below every bound; creates a chunk if
     /// there is none.
     fn first_bound_at(&mut self, key: K) {
-        match self.chunks.pop_first() {
-            Some((_, mut chunk)) => {
+        let first = self.chunks.first_key_value().map(|(bound, _)| *bound);
+        match first.and_then(|bound| self.chunks.remove(&bound)) {
+            Some(mut chunk) => {
                 chunk.changed = true;
                 self.changed.push(key);
                 self.chunks.insert(key, chunk);
@@ -298,7 +284,8 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
 
     fn add_chunk(&mut self, bound: K, items: Vec<(K, V)>) {
         self.capacity += items.capacity();
-        let chunk = Chunk { number: self.number_next, changed: true, stored: false, items };
+        let chunk =
+            Chunk { number: self.number_next, changed: true, stored: false, items: items.into() };
         self.number_next += 1;
         self.changed.push(bound);
         self.chunks.insert(bound, chunk);
@@ -322,7 +309,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
 
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
         steps::count();
-        let (bound, chunk) = self.chunks.range_mut(..=key).next_back()?;
+        let (bound, chunk) = self.chunks.at_or_before_mut(key)?;
         let bound = *bound;
         let at = chunk.items.binary_search_by(|(mine, _)| mine.cmp(key)).ok()?;
         let (_, value) = chunk.change(&mut self.capacity, |items| items.remove(at));
@@ -345,7 +332,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
         if chunk.stored {
             self.removed.push(chunk.number);
         }
-        chunk.items
+        chunk.items.into_vec()
     }
 
     /// Merges the next chunk into the small chunk at `bound`, if the next chunk is at most half full.
@@ -370,7 +357,7 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
         };
         let first = *first;
         let last = *last;
-        let before = self.chunks.range(..=last).next_back();
+        let before = self.chunks.at_or_before(&last);
         let apart =
             before.is_none_or(|(_, chunk)| chunk.items.last().is_some_and(|(key, _)| *key < first));
         if !sorted || !apart || items.len() > MAX {
@@ -380,7 +367,8 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
         items.iter().for_each(|(key, value)| self.checksum.add(key, value));
         self.capacity += items.capacity();
         self.number_next = self.number_next.max(number.saturating_add(1));
-        self.chunks.insert(first, Chunk { number, changed: false, stored: true, items });
+        self.chunks
+            .insert(first, Chunk { number, changed: false, stored: true, items: items.into() });
         true
     }
 
@@ -406,12 +394,12 @@ impl<K: Ord + Copy, V, const MAX: usize, C: Checksum<K, V>> ChunkMap<K, V, MAX, 
 }
 
 /// The chunk that contains a key, its bound, and the position of the key in it.
-fn find<'a, K: Ord + Copy, V>(
-    chunks: &'a mut BTreeMap<K, Chunk<K, V>>,
+fn find<'a, K: Ord + Copy, V: Clone>(
+    chunks: &'a mut SharedMap<K, Chunk<K, V>>,
     key: &K,
 ) -> Option<(K, &'a mut Chunk<K, V>, usize)> {
     steps::count();
-    let (bound, chunk) = chunks.range_mut(..=key).next_back()?;
+    let (bound, chunk) = chunks.at_or_before_mut(key)?;
     let at = chunk.items.binary_search_by(|(mine, _)| mine.cmp(key)).ok()?;
     Some((*bound, chunk, at))
 }
@@ -420,6 +408,7 @@ impl<K, V, const MAX: usize, C> HeapBytes for ChunkMap<K, V, MAX, C> {
     fn heap_bytes(&self) -> usize {
         self.capacity * size_of::<(K, V)>()
             + self.chunks.heap_bytes()
+            + self.chunks.len() * OVERHEAD_BYTES
             + self.changed.heap_bytes()
             + self.removed.heap_bytes()
     }
@@ -427,6 +416,8 @@ impl<K, V, const MAX: usize, C> HeapBytes for ChunkMap<K, V, MAX, C> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use base::{Entropy, SeededEntropy};
 
     use super::*;

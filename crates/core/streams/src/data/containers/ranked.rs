@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use super::shared_vec::{OVERHEAD_BYTES, SharedVec};
 use super::spare;
 use crate::data::heap::HeapBytes;
 use crate::data::steps;
@@ -22,7 +23,7 @@ pub(crate) struct Ranked<T> {
 
 #[derive(Clone, Debug)]
 struct Chunk<T> {
-    items: Vec<T>,
+    items: SharedVec<T>,
     /// A node of a Fenwick tree: for the chunk at `i`, the number of items in the chunks from `i & (i + 1)`
     /// up to `i`.
     partial_sum: usize,
@@ -30,19 +31,16 @@ struct Chunk<T> {
 
 impl<T> Chunk<T> {
     fn of(items: Vec<T>) -> Self {
-        Self { partial_sum: items.len(), items }
+        Self { partial_sum: items.len(), items: items.into() }
     }
 }
 
-impl<T> Ranked<T> {
+impl<T: Clone> Ranked<T> {
     pub(crate) fn new() -> Self {
         Self { chunks: Vec::new() }
     }
 
-    pub(crate) fn of_sorted(items: &[T]) -> Self
-    where
-        T: Clone,
-    {
+    pub(crate) fn of_sorted(items: &[T]) -> Self {
         let chunks = items.chunks(CHUNK_ITEMS_MAX / 2).map(|items| Chunk::of(items.to_vec()));
         let mut list = Self { chunks: chunks.collect() };
         list.sum_from(0);
@@ -57,7 +55,7 @@ impl<T> Ranked<T> {
             // Chunks are between half full and full.
             _ => len * size_of::<T>() * 4 / 3,
         };
-        self.chunks.heap_bytes() + items_bytes
+        self.chunks.heap_bytes() + self.chunks.len() * OVERHEAD_BYTES + items_bytes
     }
 
     pub(crate) fn last(&self) -> Option<&T> {
@@ -77,7 +75,7 @@ impl<T> Ranked<T> {
     }
 
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> + use<'_, T> {
-        self.chunks.iter().flat_map(|chunk| &chunk.items).inspect(|_| steps::count())
+        self.chunks.iter().flat_map(|chunk| chunk.items.iter()).inspect(|_| steps::count())
     }
 
     /// The items from the first one for which `is_before` doesn't hold.
@@ -138,6 +136,7 @@ impl<T> Ranked<T> {
             self.chunks = vec![Chunk::of(vec![item])];
             return;
         };
+        let chunk = &mut **chunk;
         spare::reserve_one(chunk);
         chunk.insert(offset, item);
         self.add_to_sums(at, 1);
@@ -159,7 +158,7 @@ impl<T> Ranked<T> {
     fn merge(&mut self, at: usize) {
         if self.chunks.len() > 1 {
             let lower = at.saturating_sub(1);
-            let upper = self.chunks.remove(lower + 1).items;
+            let upper = self.chunks.remove(lower + 1).items.into_vec();
             self.chunks[lower].items.reserve_exact(upper.len());
             self.chunks[lower].items.extend(upper);
             self.sum_from(lower);
@@ -223,8 +222,8 @@ impl<T> Ranked<T> {
     }
 
     fn split_if_full(&mut self, at: usize) {
-        let chunk = &mut self.chunks[at].items;
-        if chunk.len() >= CHUNK_ITEMS_MAX {
+        if self.chunks[at].items.len() >= CHUNK_ITEMS_MAX {
+            let chunk = &mut *self.chunks[at].items;
             let upper = chunk.split_off(chunk.len() / 2);
             // Ascending items never fill it again.
             chunk.shrink_to_fit();

@@ -1,7 +1,9 @@
 //! A sorted set for places where most sets have a single item. It allocates nothing for that one.
 
-use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
 
+use super::shared_set::SharedSet;
 use crate::data::heap::HeapBytes;
 
 #[derive(Clone, Debug, Default)]
@@ -9,8 +11,7 @@ pub(crate) enum SmallSet<T> {
     #[default]
     Empty,
     One(T),
-    #[expect(clippy::box_collection, reason = "keeps the set as small as one item")]
-    Many(Box<BTreeSet<T>>),
+    Many(Arc<SharedSet<T>>),
 }
 
 impl<T: Ord + Copy> SmallSet<T> {
@@ -24,7 +25,9 @@ impl<T: Ord + Copy> SmallSet<T> {
 
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = T> {
         let others = match self {
-            Self::Many(items) => Some(items.iter().skip(1)),
+            Self::Many(items) => {
+                items.first().map(|first| items.range((Excluded(*first), Unbounded)))
+            }
             Self::Empty | Self::One(_) => None,
         };
         self.first().into_iter().chain(others.into_iter().flatten().copied())
@@ -42,8 +45,8 @@ impl<T: Ord + Copy> SmallSet<T> {
         match self {
             Self::Empty => *self = Self::One(item),
             Self::One(only) if *only == item => {}
-            Self::One(other) => *self = Self::Many(BTreeSet::from([*other, item]).into()),
-            Self::Many(items) => drop(items.insert(item)),
+            Self::One(other) => *self = Self::Many(SharedSet::from_iter([*other, item]).into()),
+            Self::Many(items) => drop(Arc::make_mut(items).insert(item)),
         }
     }
 
@@ -54,8 +57,8 @@ impl<T: Ord + Copy> SmallSet<T> {
             Self::One(only) if *only == item => *self = Self::Empty,
             Self::Empty | Self::One(_) => {}
             Self::Many(items) => {
-                if items.remove(&item) && items.len() == 1 {
-                    *self = items.pop_first().map_or(Self::Empty, Self::One);
+                if Arc::make_mut(items).remove(&item) && items.len() == 1 {
+                    *self = items.first().copied().map_or(Self::Empty, Self::One);
                 }
             }
         }
@@ -67,7 +70,7 @@ impl<T> HeapBytes for SmallSet<T> {
     fn heap_bytes(&self) -> usize {
         match self {
             Self::Empty | Self::One(_) => 0,
-            Self::Many(items) => size_of::<BTreeSet<T>>() + items.heap_bytes(),
+            Self::Many(items) => size_of::<SharedSet<T>>() + items.heap_bytes(),
         }
     }
 }

@@ -1,11 +1,11 @@
 //! `Calls`: what a group knows of its `Consume` calls. [`super::offer`] decides by it.
 
-use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use base::EntryId;
 
 use crate::api::read::CallId;
+use crate::data::containers::shared_set::SharedSet;
 use crate::data::heap::{HeapBytes, free_if_empty};
 
 use super::pending::CallDelivery;
@@ -19,7 +19,7 @@ pub(crate) const STALLED_MAX: usize = 256;
 pub(crate) struct Calls {
     /// The deliveries that the calls hold, derived from the pending entries. A delivery that has timed
     /// out stays here until its entry is taken from the call, or is excused.
-    pub(super) deliveries: BTreeSet<CallDelivery>,
+    pub(super) deliveries: SharedSet<CallDelivery>,
     /// The calls that lost a delivery to a timeout and have settled none since, the oldest first.
     pub(crate) stalled: Vec<CallId>,
     /// When any worker last settled a delivery.

@@ -17,6 +17,7 @@ use crate::api::policy::{Fate, Policy};
 use crate::api::read::CallId;
 use crate::api::rules::{Behaviour, Rules};
 use crate::data::containers::checksum::{HashSum, Summand, hash_of};
+use crate::data::containers::shared_set::SharedSet;
 use crate::data::steps::CountedMap;
 use crate::data::tracked::Tracked;
 
@@ -58,7 +59,7 @@ pub(crate) struct Consumer {
     pub(crate) seen_by_leader_ms: u64,
     pub(crate) active_ms: Option<u64>,
     /// The ids of its pending entries, derived from the group's `pending`.
-    pub(crate) pending: BTreeSet<EntryId>,
+    pub(crate) pending: SharedSet<EntryId>,
 }
 
 impl Summand<ConsumerNumber> for Consumer {
@@ -422,7 +423,7 @@ impl Group {
         let mut released = 0;
         while let Some(number) = self.meta.leaving.first().copied() {
             let consumer = self.consumers.get(&number);
-            let ids = consumer.into_iter().flat_map(|consumer| &consumer.pending).copied();
+            let ids = consumer.into_iter().flat_map(|consumer| consumer.pending.iter()).copied();
             let ids: Vec<EntryId> = ids.take(entries_max - released + 1).collect();
             for id in ids {
                 if released == entries_max {

@@ -56,7 +56,7 @@ impl Group {
         anew.index_pending();
         let listed = |order: &ClaimOrder| Vec::from_iter(order.tiers().flat_map(ClaimTier::iter));
         let of_calls = |group: &Self| {
-            Vec::from_iter(group.meta.calls.iter().flat_map(|it| &it.deliveries).copied())
+            Vec::from_iter(group.meta.calls.iter().flat_map(|it| it.deliveries.iter()).copied())
         };
         assert_eq!(listed(&self.claim_order), listed(&anew.claim_order));
         assert_eq!(listed(&self.removed_order), listed(&anew.removed_order));

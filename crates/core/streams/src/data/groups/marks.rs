@@ -1,12 +1,12 @@
 //! `Marks`: what a group knows of single jobs beyond their deliveries. [`super::marking`] keeps them in step with the group.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use base::EntryId;
 
 use crate::data::containers::checksum::{HashSum, Summand, hash_of};
 use crate::data::containers::chunks::ChunkMap;
+use crate::data::containers::shared_set::SharedSet;
 use crate::data::heap::{HeapBytes, free_if_empty};
 
 /// The most items in one chunk. A checkpoint writes each changed chunk as a whole.
@@ -43,7 +43,7 @@ pub(crate) struct LastSave {
 pub(crate) struct Marks {
     pub(crate) by_job: ChunkMap<EntryId, Mark, CHUNK_ITEMS, HashSum>,
     /// The jobs with stale values. Derived, as `current_count` is.
-    stale: BTreeSet<EntryId>,
+    stale: SharedSet<EntryId>,
     current_count: u64,
 }
 

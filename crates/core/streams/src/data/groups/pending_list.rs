@@ -1,7 +1,6 @@
 //! Adds, changes and removes the pending entries of a group, and keeps everything that is derived from them
 //! in step.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use base::EntryId;
@@ -9,6 +8,7 @@ use base::EntryId;
 use super::claim_order::{ClaimOrder, ClaimPosition};
 use super::group::{Group, PendingCounts};
 use super::pending::{ConsumerNumber, Pending};
+use crate::data::containers::shared_set::SharedSet;
 use crate::data::heap::free_if_empty;
 
 /// Removing one pending entry takes about as long as indexing this many entries anew.
@@ -88,15 +88,15 @@ impl Group {
     }
 
     /// Removes the pending entries of a consumer that was removed from a group without a policy.
-    pub(super) fn drop_pending_of(&mut self, owner: ConsumerNumber, ids: &BTreeSet<EntryId>) {
+    pub(super) fn drop_pending_of(&mut self, owner: ConsumerNumber, ids: &SharedSet<EntryId>) {
         self.owners.remove(&owner);
         if ids.len() * INDEXED_PER_REMOVED < self.pending.len() {
-            for id in ids {
+            for id in ids.iter() {
                 self.drop_pending(*id);
             }
         } else {
             self.pending.retain(|_, pending| pending.owner() != Some(owner));
-            for id in ids {
+            for id in ids.iter() {
                 self.drop_reason(*id);
                 self.unmark(*id);
             }
@@ -130,7 +130,7 @@ impl Group {
         self.counts = PendingCounts::default();
         self.pending.iter().for_each(|(_, pending)| self.counts.add(pending, 1));
         let deliveries =
-            BTreeSet::from_iter(self.pending.iter().filter_map(|(id, it)| it.in_call(*id)));
+            SharedSet::from_iter(self.pending.iter().filter_map(|(id, it)| it.in_call(*id)));
         if self.meta.calls.is_some() || !deliveries.is_empty() {
             self.meta.change().calls.get_or_insert_default().deliveries = deliveries;
         }

@@ -9,8 +9,6 @@
 
 mod numbered;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use base::EntryId;
 use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::xxh3_64;
@@ -21,6 +19,8 @@ use crate::api::command::Producer;
 use crate::api::limits::{GUARANTEED_IDS_MAX, IDEMPOTENCE_BYTES_MAX, REQUEST_ID_BYTES};
 use crate::data::containers::checksum::hash_of;
 use crate::data::containers::chunks::ChunkMap;
+use crate::data::containers::shared_map::SharedMap;
+use crate::data::containers::shared_set::SharedSet;
 use crate::data::heap::HeapBytes;
 
 /// The most guaranteed and surplus ids together.
@@ -88,7 +88,7 @@ impl Entries {
 }
 
 /// What a stream remembers of the entries of its requests, by the numbers of their ids.
-pub(crate) type EntriesByNumber = BTreeMap<u64, Entries>;
+pub(crate) type EntriesByNumber = SharedMap<u64, Entries>;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FingerprintIds {
@@ -97,13 +97,13 @@ pub(crate) struct FingerprintIds {
     entries: EntriesByNumber,
     /// The first half of each id's fingerprint, and the id's number. This field and the following ones are
     /// derived from those above.
-    by_fingerprint: BTreeSet<(u64, u64)>,
+    by_fingerprint: SharedSet<(u64, u64)>,
     /// The producer and the number of each guaranteed id.
-    by_producer: BTreeSet<(u64, u64)>,
+    by_producer: SharedSet<(u64, u64)>,
     /// The producer and the number of each id in [`Tier::Numbered`].
-    by_numbering_producer: BTreeSet<(u64, u64)>,
+    by_numbering_producer: SharedSet<(u64, u64)>,
     /// How many guaranteed ids each producer has.
-    counts: BTreeMap<u64, u64>,
+    counts: SharedMap<u64, u64>,
     /// The wrapping sum of the hashes of all ids.
     hash: u64,
 }
@@ -194,13 +194,13 @@ impl FingerprintIds {
 
     /// Pushes out the oldest ids of each producer that has too many.
     pub(super) fn fit(&mut self, window: Window, now_ms: u64, dropped: &mut Dropped) {
-        for producer in Vec::from_iter(self.counts.keys().copied()) {
+        for producer in Vec::from_iter(self.counts.iter().map(|(producer, _)| *producer)) {
             self.fit_producer(producer, window, now_ms, dropped);
         }
     }
 
     fn fit_producer(&mut self, producer: u64, window: Window, now_ms: u64, dropped: &mut Dropped) {
-        let excess = self.counts[&producer].saturating_sub(window.ids_max);
+        let excess = self.counts.get(&producer).map_or(0, |it| it.saturating_sub(window.ids_max));
         for _ in 0..excess {
             let oldest = numbers_under(&self.by_producer, producer).next();
             self.push_out(
@@ -297,8 +297,8 @@ impl FingerprintIds {
         self.by_producer = guaranteed.iter().map(|(number, it)| (it.producer, *number)).collect();
         self.by_numbering_producer =
             numbered.iter().map(|(number, it)| (it.producer, *number)).collect();
-        for (producer, _) in &self.by_producer {
-            *self.counts.entry(*producer).or_default() += 1;
+        for (producer, _) in self.by_producer.iter() {
+            count_one(&mut self.counts, *producer);
         }
         surplus.iter().all(|(number, _)| guaranteed.get(number).is_none())
             && numbered
@@ -330,7 +330,7 @@ impl FingerprintIds {
         self.tier_mut(tier).insert(number, record);
         if tier == Tier::Guaranteed {
             self.by_producer.insert((record.producer, number));
-            *self.counts.entry(record.producer).or_default() += 1;
+            count_one(&mut self.counts, record.producer);
         } else if tier == Tier::Numbered {
             self.by_numbering_producer.insert((record.producer, number));
         }
@@ -352,8 +352,15 @@ impl FingerprintIds {
     }
 }
 
+fn count_one(counts: &mut SharedMap<u64, u64>, producer: u64) {
+    match counts.get_mut(&producer) {
+        Some(count) => *count += 1,
+        None => drop(counts.insert(producer, 1)),
+    }
+}
+
 /// The numbers that an index has for a key, in ascending order.
-fn numbers_under(index: &BTreeSet<(u64, u64)>, key: u64) -> impl DoubleEndedIterator<Item = u64> {
+fn numbers_under(index: &SharedSet<(u64, u64)>, key: u64) -> impl DoubleEndedIterator<Item = u64> {
     index.range((key, 0)..=(key, u64::MAX)).map(|(_, number)| *number)
 }
 

@@ -6,7 +6,6 @@
 //! ```
 //! A page keeps its *slot* when it changes, so a checkpoint writes one chunk of summaries for it.
 
-use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
@@ -16,6 +15,7 @@ use crate::api::error::Fault;
 use crate::api::limits::SCHEDULED_PAGE_BYTES_MAX;
 use crate::data::blocks::block::Blocks;
 use crate::data::containers::chunks::ChunkMap;
+use crate::data::containers::shared_map::SharedMap;
 use crate::data::heap::{HeapBytes, SHARING_BYTES, free_if_empty};
 
 use super::page::{self, Item, Kind};
@@ -49,7 +49,7 @@ pub(crate) struct Summary {
 pub(crate) struct PagedMap {
     kind: Kind,
     /// The slot of each page, by its first key.
-    slots: BTreeMap<Arc<[u8]>, u64>,
+    slots: SharedMap<Arc<[u8]>, u64>,
     /// The memory of the keys in `slots`.
     keys_bytes: usize,
     pub(crate) summaries: ChunkMap<u64, Summary, CHUNK_SUMMARIES>,
@@ -62,7 +62,7 @@ impl PagedMap {
     pub(super) fn new(kind: Kind) -> Self {
         Self {
             kind,
-            slots: BTreeMap::new(),
+            slots: SharedMap::default(),
             keys_bytes: 0,
             summaries: ChunkMap::default(),
             len: 0,

@@ -23,6 +23,7 @@ use crate::data::blocks::index_entry::IndexEntry;
 use crate::data::blocks::index_page::IndexPage;
 use crate::data::containers::checksum;
 use crate::data::groups::group::GroupNumber;
+use crate::data::idempotence::fingerprints::EntriesByNumber;
 use crate::data::idempotence::fingerprints::Fingerprint;
 use crate::data::idempotence::window::Tier;
 use crate::data::part_key::{PartKey, TimetablePart};
@@ -121,7 +122,8 @@ impl Contents {
             // Their producers have long had their answers.
             PartKey::FingerprintChunk(_, Tier::Numbered, _) => {}
             PartKey::FingerprintChunk(..) => {
-                let ids = request_ids::read_fingerprint_chunk(value, &mut BTreeMap::new())?;
+                let ids =
+                    request_ids::read_fingerprint_chunk(value, &mut EntriesByNumber::default())?;
                 self.request_ids.extend(ids.iter().map(|(_, it)| it.fingerprint.first_half()));
             }
             PartKey::ProducerChunk(..) => {

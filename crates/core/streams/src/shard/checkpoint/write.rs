@@ -355,7 +355,7 @@ impl CheckpointParts {
     }
 
     /// Adds the chunks of a map that have changed or gone since the last checkpoint.
-    fn add_chunks<K: Ord + Copy, V, const MAX: usize>(
+    fn add_chunks<K: Ord + Copy, V: Clone, const MAX: usize>(
         &mut self,
         map: &mut ChunkMap<K, V, MAX, impl Checksum<K, V>>,
         key: impl Fn(u64) -> PartKey,

@@ -20,10 +20,11 @@ use crate::samples;
 use crate::script::{Request, command};
 use crate::scripting::Lines;
 
-/// What any request may take beyond twice its estimate: a container that doubles, or a new chunk. In a large queue, it
+/// What any request may take beyond twice its estimate: a container that doubles, or a new chunk, such as the
+/// copy of one that a trial shares with its queue. In a large queue, it
 /// may also list the 10,000 ids that one search looks at.
 fn fixed_bytes() -> u64 {
-    test_size::of(48 << 10, 256 << 10)
+    test_size::of(64 << 10, 256 << 10)
 }
 
 /// How often a transaction repeats a request.
