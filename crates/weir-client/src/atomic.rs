@@ -81,6 +81,10 @@ impl Client {
     /// with which [`AppendMulti::once`] repeats the call.
     pub async fn append_multi(&self, multi: AppendMulti) -> Result<Vec<Vec<EntryId>>, Error> {
         let AppendMulti { mut appends, conditions } = multi;
+        let open = |(it, _): &(AppendAll, _)| {
+            self.0.open_requests.open(&it.stream, conditions.request.as_ref())
+        };
+        let _open = Vec::from_iter(appends.iter().map(open));
         let first_wins = conditions.first_wins;
         let (producer, request_id) = request_of(conditions)?;
         let streams = Vec::from_iter(appends.iter().map(|(it, _)| &it.stream[..])).join(&b',');
@@ -122,6 +126,7 @@ impl Client {
         mut append: AppendAll,
         conditions: Conditions,
     ) -> Result<Vec<EntryId>, Error> {
+        let _open = self.0.open_requests.open(&append.stream, conditions.request.as_ref());
         let span = self.tracing().sending(&append.stream, &mut append.entries);
         let route = Route::LeaderOf(append.stream.clone());
         let message = v1::AppendAllRequest {

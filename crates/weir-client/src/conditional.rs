@@ -10,7 +10,7 @@ use crate::{Append, Client, Detail, EntryId, Error, IdChoice};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conditions {
     pub(crate) last_id: Option<EntryId>,
-    request: Option<(String, String)>,
+    pub(crate) request: Option<(String, String)>,
     pub(crate) first_wins: bool,
 }
 
@@ -88,6 +88,7 @@ impl Client {
         if conditions.request.is_none() && append.id == IdChoice::Auto {
             return self.own_producer().queue(append, conditions.last_id).await;
         }
+        let _open = self.0.open_requests.open(&append.stream, conditions.request.as_ref());
         self.append_alone(append, conditions).await
     }
 

@@ -30,6 +30,7 @@ use weir_proto::v1::streams_client::StreamsClient;
 
 use crate::call_queues::CallQueues;
 use crate::gate::Gates;
+use crate::open_requests::OpenRequests;
 use crate::shared_reads::SharedReads;
 use crate::spans::Tracing;
 use crate::wait_queues::WaitQueues;
@@ -82,6 +83,7 @@ pub(crate) struct Inner {
     pub(crate) wait_queues: WaitQueues,
     pub(crate) shared_reads: SharedReads,
     pub(crate) write_queue: Mutex<WriteQueue>,
+    pub(crate) open_requests: OpenRequests,
     pub(crate) batch_calls: CallQueues<v1::CallManyRequest, v1::CallManyResponse>,
     pub(crate) wait_calls: CallQueues<v1::JobWait, Option<v1::job_wait_result::Result>>,
     builder: Builder,
@@ -215,6 +217,7 @@ impl Builder {
             wait_queues: WaitQueues::default(),
             shared_reads: SharedReads::default(),
             write_queue: Mutex::default(),
+            open_requests: OpenRequests::default(),
             batch_calls: CallQueues::default(),
             wait_calls: CallQueues::default(),
             builder: self,

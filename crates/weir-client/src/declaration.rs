@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use weir_proto::v1;
+use weir_proto::v1::update_group_request::Change;
 
 use crate::call::method;
 use crate::groups::about;
 use crate::policy::ms;
-use crate::{ConsumerGroup, Error, IntoBytes, Position};
+use crate::{ConsumerGroup, Detail, Error, IntoBytes, Policy, Position};
 
-/// Some options of a group, for [`ConsumerGroup::declare`]. A limit of 0 or an empty name clears its option.
+/// Some options of a group, for [`ConsumerGroup::declare`] and [`ConsumerGroup::update`]. A limit of 0 or an empty name clears its option.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
 pub struct Declaration {
@@ -106,7 +107,9 @@ impl Declaration {
     /// Sets the most deliveries in any `window`.
     pub fn rate(self, deliveries: u64, window: Duration) -> Self {
         self.with_quota("rate_deliveries", |it| it.rate_deliveries = deliveries)
-            .with_quota("rate_window_ms", |it| it.rate_window_ms = ms(window))
+            .with_quota("rate_window_ms", |it| {
+                it.rate_window_ms = if deliveries > 0 { ms(window) } else { 0 }
+            })
     }
 
     /// Sets the number of unread and pending entries at which the stream refuses appends.
@@ -119,7 +122,8 @@ impl Declaration {
         self.with_job_option("priority_by", |it| it.priority_by_bytes = field.into_bytes())
     }
 
-    /// Remembers for this long how each job has ended, for [`ConsumerGroup::state`] and [`ConsumerGroup::wait`].
+    /// Remembers for this long how each job has ended, for [`ConsumerGroup::state`] and [`ConsumerGroup::wait`]. If the group
+    /// keeps outcomes for longer, or this is zero, a declaration leaves that time, and has a warning.
     pub fn keep_outcomes(self, time: Duration) -> Self {
         self.with_job_option("keep_outcomes_ms", |it| it.keep_outcomes_ms = ms(time))
     }
@@ -146,6 +150,14 @@ impl Declaration {
     }
 }
 
+/// The policy of a new group with these options.
+impl From<Declaration> for Policy {
+    fn from(Declaration { policy, .. }: Declaration) -> Self {
+        let ack_wait_ms = policy.ack_wait_ms.or(Self::default().ack_wait.map(ms));
+        v1::Policy { ack_wait_ms, ..policy }.into()
+    }
+}
+
 impl ConsumerGroup {
     /// Creates the group and its stream, or sets the stated options and keeps all others. It writes
     /// nothing if they match, so every worker may call it when it starts, also one that may only consume.
@@ -161,6 +173,26 @@ impl ConsumerGroup {
         let message = about!(self, DeclareGroupRequest { patch, position, keep_finished_ms });
         let response = self.client.idempotent(message, method!(groups, declare_group)).await?;
         Ok(Declared { warnings: response.warnings })
+    }
+
+    /// Sets the stated options of a group that exists, and keeps all others. Unlike [`ConsumerGroup::declare`], it adds no default,
+    /// and may lower `keep_outcomes`, which removes the older outcomes.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NotFound`] if the group does not exist. [`Error::Invalid`] if no option is stated, or a position or `keep_finished` is.
+    pub async fn update(&self, declaration: Declaration) -> Result<(), Error> {
+        let Declaration { options, policy, position: None, keep_finished: None } = declaration
+        else {
+            return Err(Error::Invalid(Detail::new(
+                "an update takes neither a position nor `keep_finished`",
+            )));
+        };
+        let change = Some(Change::Patch(v1::PolicyPatch { options, policy: Some(policy) }));
+        self.client
+            .idempotent(about!(self, UpdateGroupRequest { change }), method!(groups, update_group))
+            .await
+            .map(drop)
     }
 
     /// `{STREAM}:dead`, or `STREAM:dead` if the stream has a tag in braces: a key in the stream's slot.

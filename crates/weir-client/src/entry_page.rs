@@ -30,13 +30,6 @@ pub struct EntryPage {
     pub is_caught_up: bool,
 }
 
-/// Which entries a read returns. An empty text sets no condition.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Selection {
-    pub(crate) containing: String,
-    pub(crate) having: String,
-}
-
 impl EntryPage {
     pub(crate) fn new(response: v1::RangeResponse) -> Self {
         Self {

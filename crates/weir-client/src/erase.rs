@@ -6,7 +6,6 @@ use weir_proto::v1;
 pub use weir_proto::v1::{NodeVacuum, VacuumResponse as VacuumProgress, VacuumStage};
 
 use crate::call::method;
-use crate::selection::empty_condition;
 use crate::{Client, Detail, EntryId, Error, IntoBytes, Selection};
 
 /// What [`Client::erase`] removes from one stream. It needs ids, or at least one other condition.
@@ -65,7 +64,7 @@ impl Erasure {
     fn checked(self) -> Result<v1::EraseRequest, Error> {
         let v1::Selection { after, end, filter, having, state } = self.selection.checked()?;
         if self.ids.as_ref().is_some_and(Vec::is_empty) {
-            return Err(empty_condition());
+            return Err(Error::Invalid(Detail::new("an empty `ids` would match every entry")));
         }
         if !state.is_empty() {
             return Err(Error::Invalid(Detail::new("an erasure can't select by a state")));

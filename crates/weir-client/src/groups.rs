@@ -23,11 +23,11 @@ pub struct ConsumerGroup {
 
 /// Builds a request of type `$message` from the group's stream, the group's name and the given fields.
 macro_rules! about {
-    ($group:expr, $message:ident { $($field:ident),* }) => {
+    ($group:expr, $message:ident { $($field:ident $(: $value:expr)?),* }) => {
         v1::$message {
             stream_bytes: $group.stream.clone(),
             group_bytes: $group.name.clone(),
-            $($field,)*
+            $($field $(: $value)?,)*
             ..Default::default()
         }
     };

@@ -79,7 +79,7 @@ impl JobHandle {
     /// [`Client::unschedule`](crate::Client::unschedule).
     pub async fn cancel(&self, reason: impl Into<String>) -> Result<JobState, Error> {
         let client = &self.group.client;
-        let (id, request) = self.name.fields();
+        let (id, request) = self.name_after_own_request().await;
         let reason = reason.into();
         let message = about!(self.group, CancelJobRequest { id, request, reason });
         let first = Write::CancelJob(message.clone());
@@ -95,9 +95,23 @@ impl JobHandle {
         repeated.ok().filter(|state| *state != JobState::Unknown).ok_or(unknown)
     }
 
+    /// The fields that name the job, once this client has finished the append or the schedule that makes it.
+    async fn name_after_own_request(&self) -> (Option<v1::EntryId>, Option<v1::JobRequest>) {
+        let (id, request) = self.name.fields();
+        if let Some(v1::JobRequest { producer, request_id }) = &request {
+            self.group
+                .client
+                .0
+                .open_requests
+                .wait_for(&self.group.stream, producer, request_id)
+                .await;
+        }
+        (id, request)
+    }
+
     pub(crate) async fn read(&self) -> Result<v1::Job, Error> {
         let group = &self.group;
-        let (id, request) = self.name.fields();
+        let (id, request) = self.name_after_own_request().await;
         let ids = Vec::from_iter(id);
         let message = about!(group, GetJobsRequest { ids, request });
         let shared = group.client.read_shared(&group.stream, Read::GetJobs(message.clone()));

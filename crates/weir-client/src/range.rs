@@ -10,8 +10,8 @@ use weir_proto::v1;
 
 use crate::call::Retries;
 use crate::connect::ChosenNode;
-use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
+use crate::selection::Selection;
 use crate::shared_reads::{Read, ReadResult};
 use crate::{Client, Entry, EntryId, EntryPage, Error, IntoBytes, entry_page, limits, policy};
 
@@ -107,14 +107,14 @@ impl Range {
         self.limit == Some(0) || matches!((self.start, self.end), (Some(a), Some(b)) if a > b)
     }
 
-    fn message(&self, selection: &Selection, ends_at_last: bool) -> v1::RangeRequest {
+    fn message(&self, selection: &v1::Selection, ends_at_last: bool) -> v1::RangeRequest {
         v1::RangeRequest {
             stream: self.stream.clone(),
             start: self.start.map(v1::EntryId::from),
             end: self.end.map(v1::EntryId::from),
             limit: self.limit.unwrap_or(0),
             reverse: self.reverse,
-            filter: selection.containing.clone(),
+            filter: selection.filter.clone(),
             having: selection.having.clone(),
             end_at_last: ends_at_last,
             allow_empty_pages: true,
@@ -141,15 +141,13 @@ impl Search {
     }
 
     /// Selects the entries that contain this text, or that have the field `NAME=VALUE`.
-    pub fn containing(mut self, text: impl Into<String>) -> Self {
-        self.selection.containing = text.into();
-        self
+    pub fn containing(self, text: impl Into<String>) -> Self {
+        Self { selection: self.selection.containing(text), ..self }
     }
 
     /// Selects the entries with exactly the field `NAME=VALUE`, or with any field `NAME`.
-    pub fn having(mut self, field: impl Into<String>) -> Self {
-        self.selection.having = field.into();
-        self
+    pub fn having(self, field: impl Into<String>) -> Self {
+        Self { selection: self.selection.having(field), ..self }
     }
 
     /// Leaves out the entries that are appended once the read has begun.
@@ -165,7 +163,7 @@ struct RangeReader {
     range: Option<Range>,
     /// The current gRPC call and its node.
     call: Option<(ChosenNode, Streaming<v1::RangeResponse>)>,
-    selection: Selection,
+    selection: v1::Selection,
     ends_at_last: bool,
     fails_at_gaps: bool,
 }
@@ -190,12 +188,18 @@ impl Client {
         range: Range,
         filter: impl Into<String>,
     ) -> BoxStream<'static, Result<EntryPage, Error>> {
-        self.search(Search::of(range.allow_gaps()).containing(filter))
+        let search = Search::of(range.allow_gaps());
+        let filter = filter.into();
+        self.search(if filter.is_empty() { search } else { search.containing(filter) })
     }
 
     /// As [`Client::range`], in pages and with further options.
     pub fn search(&self, search: Search) -> BoxStream<'static, Result<EntryPage, Error>> {
         let Search { range, selection, ends_at_last } = search;
+        let selection = match selection.checked() {
+            Ok(selection) => selection,
+            Err(error) => return futures::stream::iter([Err(error)]).boxed(),
+        };
         let reader = RangeReader {
             fails_at_gaps: range.resumes(),
             client: self.clone(),

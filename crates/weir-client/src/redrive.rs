@@ -47,7 +47,7 @@ impl Letters {
 }
 
 impl Redrive {
-    /// The dead letters with these ids, or those of the jobs with them.
+    /// The dead letters of the jobs with these ids.
     pub fn ids(ids: impl IntoIterator<Item = EntryId>) -> Self {
         Self { letters: Letters::Ids(ids.into_iter().collect()), add_missing: false, afresh: false }
     }
@@ -69,12 +69,12 @@ impl Redrive {
 }
 
 impl ConsumerGroup {
-    /// Makes dead letters pending again, by their own ids or by those of their jobs. `add_missing` appends
+    /// Makes dead letters pending again, by the ids of their jobs. `add_missing` appends
     /// entries anew that no longer exist; the stream's other groups skip those.
     ///
     /// # Errors
     ///
-    /// [`Error::NotFound`] if an id names no dead letter of the group. [`Error::Refused`] with the reason `LETTERS_KEPT`
+    /// [`Error::NotFound`] if a job has no dead letter. [`Error::Refused`] with the reason `LETTERS_KEPT`
     /// if some dead letters stay; the others were redriven. Many ids take several requests, and those before an error
     /// have taken effect.
     pub async fn redrive(&self, ids: &[EntryId], add_missing: bool) -> Result<Redriven, Error> {

@@ -62,7 +62,12 @@ enum Naming {
     Made,
     Given(Bytes),
     Replacing(Bytes),
-    Request { producer: String, request_id: String },
+    Request {
+        producer: String,
+        request_id: String,
+    },
+    /// A name and a request id, of which either would hide the other.
+    Both,
 }
 
 /// A scheduled entry that the cluster has yet to append to its stream.
@@ -115,12 +120,22 @@ impl Schedule {
 
     /// Names the entry. If one is scheduled under this name, it stays, and the new one is dropped.
     pub fn name(self, name: impl IntoBytes) -> Self {
-        Self { naming: Naming::Given(name.into_bytes()), ..self }
+        self.named(Naming::Given(name.into_bytes()))
     }
 
     /// Names the entry. If one is scheduled under this name, the new one takes its place.
     pub fn replacing(self, name: impl IntoBytes) -> Self {
-        Self { naming: Naming::Replacing(name.into_bytes()), ..self }
+        self.named(Naming::Replacing(name.into_bytes()))
+    }
+
+    fn named(self, naming: Naming) -> Self {
+        let is_request = |it: &Naming| matches!(it, Naming::Request { .. });
+        let is_clash = match &self.naming {
+            Naming::Made => false,
+            Naming::Both => true,
+            earlier => is_request(earlier) != is_request(&naming),
+        };
+        Self { naming: if is_clash { Naming::Both } else { naming }, ..self }
     }
 
     /// With [`Schedule::replacing`], makes the entry due at most this long after the first of the calls that have replaced each
@@ -132,10 +147,7 @@ impl Schedule {
     /// In place of a name, gives the request an id of your own. A later call with it schedules nothing, even after the entry was
     /// appended. The two texts also name the job: see [`JobName`](crate::JobName).
     pub fn request_id(self, producer: impl Into<String>, request_id: impl Into<String>) -> Self {
-        Self {
-            naming: Naming::Request { producer: producer.into(), request_id: request_id.into() },
-            ..self
-        }
+        self.named(Naming::Request { producer: producer.into(), request_id: request_id.into() })
     }
 
     /// Makes a repeating entry skip a repetition while a group has yet to finish the previous one.
@@ -154,7 +166,7 @@ impl Schedule {
                 *delay >= timeout.saturating_add(limits::LATE_WRITE_TIME)
             }
             // The client does not know the cluster's time, so any moment may be near.
-            (_, Timing::Once(When::At(_))) | (Naming::Replacing(_), _) => false,
+            (_, Timing::Once(When::At(_))) | (Naming::Replacing(_) | Naming::Both, _) => false,
         }
     }
 }
@@ -190,12 +202,19 @@ impl Client {
             wait_ms_max: schedule.max_wait.map_or(0, |time| ms(time).max(1)),
             ..Default::default()
         };
+        let mut _open = None;
         match schedule.naming {
             Naming::Made => message.name_bytes = crate::random::name().into(),
             Naming::Given(name) | Naming::Replacing(name) => message.name_bytes = name,
             Naming::Request { producer, request_id } => {
-                message.producer = producer;
-                message.request_id = request_id;
+                let request = (producer, request_id);
+                _open = self.0.open_requests.open(&message.stream_bytes, Some(&request));
+                (message.producer, message.request_id) = request;
+            }
+            Naming::Both => {
+                return Err(Error::Invalid(Detail::new(
+                    "give a scheduled entry a name or a request id, not both",
+                )));
             }
         }
         // A node would make another name at each attempt.

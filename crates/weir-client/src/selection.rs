@@ -1,4 +1,4 @@
-//! `Selection`: the conditions that select entries for an erasure, or jobs to list, cancel or redrive.
+//! `Selection`: the conditions that select entries to read or erase, or jobs to list, cancel or redrive.
 
 use std::ops::RangeInclusive;
 use std::time::SystemTime;
@@ -11,23 +11,42 @@ use crate::{Detail, EntryId, Error};
 /// Some jobs of a group, or some entries of a stream. The default has no condition.
 ///
 /// Dead jobs are found among the group's dead letters, so a range or a time then concerns their death.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[must_use]
 pub struct Selection {
     /// It lacks the range, which is in `after` and `end`.
     message: v1::Selection,
     after: Option<EntryId>,
     end: Option<EntryId>,
-    /// A condition that is empty by a slip would leave a wider selection than was meant.
-    has_empty_condition: bool,
+    /// The first condition that was empty or came twice. Either would leave a wider selection than was meant.
+    slip: Option<Slip>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Slip {
+    Empty(&'static str),
+    Twice(&'static str),
 }
 
 impl Selection {
-    /// Selects only the jobs in this state, by its [name](crate::JobState::name).
-    pub fn state(mut self, name: impl Into<String>) -> Self {
-        self.message.state = name.into();
-        self.has_empty_condition |= self.message.state.is_empty();
+    fn with(
+        mut self,
+        method: &'static str,
+        field: fn(&mut v1::Selection) -> &mut String,
+        text: String,
+    ) -> Self {
+        let is_empty = text.is_empty();
+        let is_second = !std::mem::replace(field(&mut self.message), text).is_empty();
+        self.slip = self
+            .slip
+            .or(is_empty.then_some(Slip::Empty(method)))
+            .or(is_second.then_some(Slip::Twice(method)));
         self
+    }
+
+    /// Selects only the jobs in this state, by its [name](crate::JobState::name).
+    pub fn state(self, name: impl Into<String>) -> Self {
+        self.with("state", |it| &mut it.state, name.into())
     }
 
     /// Selects only entries in this range. [`EntryId::MIN`] and [`EntryId::MAX`] set no condition.
@@ -44,22 +63,21 @@ impl Selection {
     }
 
     /// Selects only entries that contain this text, or that have the field `NAME=VALUE`.
-    pub fn containing(mut self, text: impl Into<String>) -> Self {
-        self.message.filter = text.into();
-        self.has_empty_condition |= self.message.filter.is_empty();
-        self
+    pub fn containing(self, text: impl Into<String>) -> Self {
+        self.with("containing", |it| &mut it.filter, text.into())
     }
 
     /// Selects only entries with exactly the field `NAME=VALUE`, or with any field `NAME`.
-    pub fn having(mut self, field: impl Into<String>) -> Self {
-        self.message.having = field.into();
-        self.has_empty_condition |= self.message.having.is_empty();
-        self
+    pub fn having(self, field: impl Into<String>) -> Self {
+        self.with("having", |it| &mut it.having, field.into())
     }
 
     pub(crate) fn checked(self) -> Result<v1::Selection, Error> {
-        if self.has_empty_condition {
-            return Err(empty_condition());
+        if let Some(slip) = self.slip {
+            return Err(Error::Invalid(Detail::new(match slip {
+                Slip::Empty(method) => format!("an empty `{method}` would match every entry"),
+                Slip::Twice(method) => format!("a selection takes only one `{method}`"),
+            })));
         }
         Ok(v1::Selection {
             after: self.after.map(Into::into),
@@ -67,12 +85,6 @@ impl Selection {
             ..self.message
         })
     }
-}
-
-pub(crate) fn empty_condition() -> Error {
-    Error::Invalid(Detail::new(
-        "an empty list of ids, text, field or state would match every entry",
-    ))
 }
 
 #[cfg(test)]
@@ -87,5 +99,10 @@ mod tests {
             selection.since(SystemTime::UNIX_EPOCH),
             Selection::default().within(id(5)..=id(7))
         );
+    }
+
+    #[test]
+    fn a_second_condition_of_a_kind_never_replaces_the_first() {
+        assert!(Selection::default().having("tenant=a").having("user=7").checked().is_err());
     }
 }

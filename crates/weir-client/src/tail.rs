@@ -10,9 +10,9 @@ use weir_proto::v1;
 
 use crate::call::Route;
 use crate::connect::ChosenNode;
-use crate::entry_page::Selection;
 use crate::error::{Effect, NextStep, next_step};
 use crate::heartbeat::Heartbeats;
+use crate::selection::Selection;
 use crate::{Client, Entry, EntryId, EntryPage, Error, IntoBytes, entry_page, limits, policy};
 
 /// A stream to follow, for [`Client::follow`].
@@ -54,15 +54,13 @@ impl Follow {
     }
 
     /// Selects the entries that contain this text, or that have the field `NAME=VALUE`.
-    pub fn containing(mut self, text: impl Into<String>) -> Self {
-        self.selection.containing = text.into();
-        self
+    pub fn containing(self, text: impl Into<String>) -> Self {
+        Self { selection: self.selection.containing(text), ..self }
     }
 
     /// Selects the entries with exactly the field `NAME=VALUE`, or with any field `NAME`.
-    pub fn having(mut self, field: impl Into<String>) -> Self {
-        self.selection.having = field.into();
-        self
+    pub fn having(self, field: impl Into<String>) -> Self {
+        Self { selection: self.selection.having(field), ..self }
     }
 
     /// Ends after the first entry with exactly `NAME=VALUE`, or whose `NAME` is not `false` or `0`. If the stream is deleted, expires
@@ -79,6 +77,7 @@ impl Follow {
 
 /// The state of one `Client::follow`.
 struct TailReader {
+    selection: v1::Selection,
     client: Client,
     /// What is left to do.
     follow: Follow,
@@ -128,12 +127,19 @@ impl Client {
         after: Option<EntryId>,
         filter: impl Into<String>,
     ) -> BoxStream<'static, Result<EntryPage, Error>> {
-        self.follow(Follow { after, ..Follow::of(stream).containing(filter).allow_gaps() })
+        let follow = Follow { after, ..Follow::of(stream).allow_gaps() };
+        let filter = filter.into();
+        self.follow(if filter.is_empty() { follow } else { follow.containing(filter) })
     }
 
     /// As [`Client::tail`], in pages and with further options.
     pub fn follow(&self, follow: Follow) -> BoxStream<'static, Result<EntryPage, Error>> {
+        let selection = match follow.selection.clone().checked() {
+            Ok(selection) => selection,
+            Err(error) => return futures::stream::iter([Err(error)]).boxed(),
+        };
         let reader = TailReader {
+            selection,
             client: self.clone(),
             fails_at_gaps: !follow.allows_gaps && follow.after > Some(EntryId::MIN),
             follow,
@@ -206,11 +212,11 @@ impl TailReader {
     /// Starts a call at the current node, or at another one if that fails. A node that can read
     /// sends its first response at once.
     async fn start(&mut self) -> Result<v1::TailResponse, Error> {
-        let Follow { stream, after, selection, until, reports_caught_up, .. } = self.follow.clone();
+        let Follow { stream, after, until, reports_caught_up, .. } = self.follow.clone();
         let message = v1::TailRequest {
             stream_bytes: stream,
-            filter: selection.containing,
-            having: selection.having,
+            filter: self.selection.filter.clone(),
+            having: self.selection.having.clone(),
             until,
             report_caught_up: reports_caught_up,
             after: after.map(v1::EntryId::from),

@@ -67,9 +67,9 @@ impl<J> Worker<J> {
         Self { concurrency: handlers.max(1), ..self }
     }
 
-    /// Sets how long a handler may take. Then it is cancelled, and has failed. By default there is no limit.
+    /// Sets how long a handler may take. Then it is cancelled, and has failed. By default, and with zero, there is no limit.
     pub fn timeout(self, timeout: Duration) -> Self {
-        Self { timeout: Some(timeout), ..self }
+        Self { timeout: Some(timeout).filter(|it| !it.is_zero()), ..self }
     }
 
     /// Sets how long running handlers may take at shutdown, [`limits::DRAIN_TIMEOUT`] by default. Then

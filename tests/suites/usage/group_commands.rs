@@ -53,6 +53,10 @@ fn giving_up_protection_makes_no_group_deliver_again() {
     cluster.client(0).ask("XGROUP CREATE plain g 0 MKSTREAM");
     let policy = json_of(&cluster, "group policy -s plain -g g --protect false");
     assert_eq!(json!([policy["no_protect"], policy["ack_wait_ms"]]), json!([true, null]));
+    let policy = json_of(&cluster, "group policy -s plain -g g --max-deliver 3");
+    assert_eq!(policy["ack_wait_ms"], Value::Null);
+    let policy = json_of(&cluster, "group policy -s plain -g g --max-deliver 0");
+    assert_eq!(policy["dead_letter_stream"], "{plain}:dead");
 }
 
 #[test]
@@ -82,9 +86,10 @@ fn entries_of_a_group_are_inspected_requeued_and_redriven() {
     client.ask("XNACK chores g FATAL IDS 3 1 2 3");
     client.ask("XDEL chores 3");
     assert_eq!(json_of(&cluster, "group ls -s chores")["dead_letters_count"], 3);
-    let first = json_of(&cluster, "read -s {chores}:dead -n 1");
-    assert_eq!(run(&format!("redrive {}", first["id"].as_str().unwrap()))["redriven"], 1);
-    assert_eq!(run("redrive 2-0")["redriven"], 1, "by the id of the job");
+    let letters = json_of(&cluster, "read -s {chores}:dead -n 1");
+    let by_letter = format!("group redrive {} -s chores -g g", letters["id"].as_str().unwrap());
+    assert!(refused(&cluster, &words(&by_letter), b"").1.contains("weir-id"));
+    assert_eq!(run("redrive 1-0 2-0")["redriven"], 2);
     for (which, cause) in
         [("2-0", "no dead letter"), ("3-0", "--add-missing"), ("--all", "--add-missing")]
     {

@@ -143,6 +143,22 @@ fn jobs_are_selected_and_named_by_requests_on_the_command_line() {
     assert_eq!(run("state --request-id r")["state"], "scheduled");
     let (code, error) = refused(&cluster, &words("group cancel -s s -g g --request-id r"), b"");
     assert!(code == 1 && error.contains("unschedule"), "{error}");
+    assert_eq!(run("jobs --state scheduled")["fields"]["tenant"], "c");
+    assert_eq!(run("cancel --having tenant=c --yes")["cancelled"], 1);
+}
+
+#[test]
+fn a_cancellation_that_is_refused_for_a_late_scheduled_job_has_unscheduled_none() {
+    let cluster = one_node();
+    let mut client = cluster.client(0);
+    client.ask("XGROUP CREATE many g 0 MKSTREAM");
+    client.ask_all((0..1100).map(|_| "XSCHEDULE many IN 3600000 tenant a".to_owned())).unwrap();
+    client.ask("XSCHEDULE many EVERY 86400000 NAME daily tenant a");
+    let cancel = "group cancel -s many -g g --having tenant=a --yes";
+    let (_, error) = refused(&cluster, &words(cancel), b"");
+    assert!(error.contains("daily"), "{error}");
+    client.ask("XUNSCHEDULE many daily");
+    assert_eq!(json_of(&cluster, cancel)["cancelled"], 1100);
 }
 
 #[test]
@@ -153,6 +169,9 @@ fn a_selection_of_dead_jobs_needs_the_permissions_for_their_dead_letter_stream()
         "XADD s 1 f v",
         "XGROUP CREATE s g 0",
         "XGROUP SETPOLICY s g DEADLETTER {s}:dead",
+        "XREADGROUP GROUP g ann STREAMS s >",
+        "XNACK s g FATAL IDS 1 1",
+        "XADD s 2 f v",
         "ACL SETUSER ann on >secret ~s +@all",
     ];
     client.ask_all(lines.map(String::from)).unwrap();

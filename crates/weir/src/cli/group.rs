@@ -112,7 +112,7 @@ fn seek_target(text: &str) -> Result<SeekTarget, ValueError> {
 
 /// Show or change in which order a group delivers entries, when again, and when it gives them up.
 ///
-/// Settings that are not named stay as they are. A new policy begins with --ack-wait 30s, but --protect false alone adds no timeout.
+/// Settings that are not named stay as they are. A group that --create makes begins with --ack-wait 30s.
 #[derive(Args, Debug)]
 pub(crate) struct Policy {
     #[command(flatten)]
@@ -274,13 +274,13 @@ pub(crate) struct Requeue {
 
 /// Return dead letters to the group that gave them up, with delivery count 0.
 ///
-/// It takes ids, --all, or a selection. --from and --to concern the time of a job's death.
+/// It takes the ids of jobs, --all, or a selection. --from and --to concern the time of a job's death.
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("which").required(true).multiple(true).args(Selection::ARGS))]
 pub(crate) struct Redrive {
     #[command(flatten)]
     pub(crate) names: Names,
-    /// Ids of dead letters, or of their jobs.
+    /// Ids of jobs, as in the field weir-id of their dead letters.
     #[arg(value_name = "ID", group = "which", conflicts_with_all = ["all", "Selection"])]
     pub(crate) ids: Vec<EntryId>,
     /// All dead letters that the group has now.
@@ -321,7 +321,7 @@ pub(crate) struct State {
 pub(crate) struct Jobs {
     #[command(flatten)]
     pub(crate) names: Names,
-    /// Only the jobs in this state, such as waiting or dead [default: all but unknown].
+    /// Only the jobs in this state, such as waiting or dead [default: all but scheduled and unknown].
     #[arg(long)]
     pub(crate) state: Option<String>,
     #[command(flatten)]

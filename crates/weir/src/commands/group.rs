@@ -4,15 +4,13 @@
 mod holds;
 mod job_rows;
 mod jobs;
+mod options;
 mod rows;
 mod seek;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use weir_client::{
-    Client, ConsumerGroup, Controls, Error, JobOptions, Policy, Position, Quotas, Redrive,
-    Redriven, limits,
-};
+use weir_client::{Client, ConsumerGroup, Error, Policy, Position, Redrive, Redriven, limits};
 
 use super::cluster::with_client;
 use super::progress::Progress;
@@ -96,7 +94,7 @@ async fn list(client: &Client, args: &cli::List) -> Result<(), Error> {
 
 async fn create(group: ConsumerGroup, args: &cli::Create) -> Result<(), Error> {
     let position = if args.only_new { Position::End } else { Position::Start };
-    group.create(changed(Policy::default(), &group, &args.policy), position).await?;
+    group.create(options::of(&args.policy, &group, None).into(), position).await?;
     print_policy(&group, args.common.json).await
 }
 
@@ -117,30 +115,16 @@ fn remove(args: &cli::Remove) -> Result<(), CommandError> {
 }
 
 async fn policy(group: ConsumerGroup, args: &cli::Policy) -> Result<(), Error> {
-    let with_changes = |policy| changed(policy, &group, &args.changes);
     match group.status().await {
         Err(Error::NotFound(_)) if args.create => {
-            group.create(with_changes(Policy::default()), Position::Start).await?
+            group.create(options::of(&args.changes, &group, None).into(), Position::Start).await?
         }
         Err(error) => return Err(error),
         Ok(_) if args.remove => group.set_policy(None).await?,
         Ok(_) if args.changes == cli::PolicyChanges::default() => {}
-        Ok(status) => {
-            let before = status.policy.unwrap_or_else(|| first_policy(&args.changes));
-            group.set_policy(Some(with_changes(before))).await?
-        }
+        Ok(status) => group.update(options::of(&args.changes, &group, status.policy)).await?,
     }
     print_policy(&group, args.common.json).await
-}
-
-/// The policy to which `changes` apply in a group that has none. A group that only gives up the protection of its jobs
-/// must not begin to deliver them again.
-fn first_policy(changes: &cli::PolicyChanges) -> Policy {
-    let mut policy = Policy::default();
-    if *changes == (cli::PolicyChanges { protect: Some(false), ..Default::default() }) {
-        policy.ack_wait = None;
-    }
-    policy
 }
 
 async fn print_policy(group: &ConsumerGroup, is_json: bool) -> Result<(), Error> {
@@ -149,74 +133,6 @@ async fn print_policy(group: &ConsumerGroup, is_json: bool) -> Result<(), Error>
         None => out::print(if is_json { "null" } else { <Policy as listing::Row>::EMPTY }),
     }
     Ok(())
-}
-
-fn changed(mut policy: Policy, group: &ConsumerGroup, changes: &cli::PolicyChanges) -> Policy {
-    policy.ack_wait = changes.ack_wait.or(policy.ack_wait).filter(|wait| !wait.is_zero());
-    policy.backoff = changes.backoff.clone().unwrap_or(policy.backoff);
-    if let Some(protect) = changes.protect {
-        policy = if protect { policy.protect() } else { policy.no_protect() };
-    }
-    policy.controls = changed_controls(policy.controls.unwrap_or_default(), changes);
-    policy.quotas = changed_quotas(policy.quotas.unwrap_or_default(), changes);
-    policy.job_options = changed_job_options(policy.job_options.unwrap_or_default(), changes);
-    policy.start_within = changes.start_within;
-    policy.newest_wins = changes.newest_wins;
-    policy.dead_letter = changed_dead_letter(policy.dead_letter, group, changes);
-    policy
-}
-
-/// `--max-deliver 0` also removes the dead-letter stream, unless `--dead-letter` names one.
-fn changed_dead_letter(
-    before: Option<(u32, Bytes)>,
-    group: &ConsumerGroup,
-    changes: &cli::PolicyChanges,
-) -> Option<(u32, Bytes)> {
-    let named = changes.dead_letter.clone().map(Bytes::from);
-    if named.is_none() && changes.max_deliver.is_none_or(|count| count == 0) {
-        return before.filter(|_| changes.max_deliver.is_none());
-    }
-    let (count, stream) = before.unwrap_or_else(|| (0, group.usual_dead_letter_stream()));
-    Some((changes.max_deliver.unwrap_or(count), named.unwrap_or(stream)))
-}
-
-/// Applies `changes` to a group's controls. Returns `None` if `changes` sets no control, so that the update
-/// leaves the group's current controls untouched.
-fn changed_controls(mut controls: Controls, changes: &cli::PolicyChanges) -> Option<Controls> {
-    let cli::PolicyChanges { order_by, unordered, max_pending, jitter, .. } = changes;
-    if order_by.is_none() && !unordered && max_pending.is_none() && jitter.is_none() {
-        return None;
-    }
-    let kept_order = if *unordered { None } else { controls.order_by };
-    controls.order_by = order_by.clone().map(Bytes::from).or(kept_order);
-    controls.pending_max = max_pending.or(controls.pending_max).filter(|max| *max > 0);
-    controls.jitter_percent = jitter.unwrap_or(controls.jitter_percent);
-    Some(controls)
-}
-
-/// Applies `changes` to a group's quotas. Returns `None` if no quota changes, so that the update leaves the
-/// group's current quotas untouched.
-fn changed_quotas(before: Quotas, changes: &cli::PolicyChanges) -> Option<Quotas> {
-    let mut quotas = before.clone();
-    if changes.no_fair_by {
-        quotas.fair_by = None;
-        quotas.per_key = None;
-    }
-    quotas.fair_by = changes.fair_by.clone().map(Bytes::from).or(quotas.fair_by);
-    quotas.per_key = changes.per_key.or(quotas.per_key).filter(|max| *max > 0);
-    quotas.rate = changes.rate.or(quotas.rate).filter(|(count, _)| *count > 0);
-    quotas.backlog_max = changes.max_backlog.or(quotas.backlog_max).filter(|max| *max > 0);
-    (quotas != before).then_some(quotas)
-}
-
-/// As [`changed_quotas`], for the options of jobs.
-fn changed_job_options(before: JobOptions, changes: &cli::PolicyChanges) -> Option<JobOptions> {
-    let mut options = before.clone();
-    let kept_field = options.priority_by.filter(|_| !changes.no_priority_by);
-    options.priority_by = changes.priority_by.clone().map(Bytes::from).or(kept_field);
-    options.keep_outcomes =
-        changes.keep_outcomes.or(options.keep_outcomes).filter(|it| !it.is_zero());
-    (options != before).then_some(options)
 }
 
 async fn requeue(group: ConsumerGroup, args: &cli::Requeue) -> Result<(), Error> {

@@ -70,10 +70,6 @@ fn failed(args: &cli::Read, error: &Error) -> CommandError {
 }
 
 /// The client takes an empty text for an option that is not set.
-fn text_of(option: &Option<String>) -> &str {
-    option.as_deref().unwrap_or_default()
-}
-
 fn invalid(error: impl ToString) -> CommandError {
     CommandError::request(error.to_string())
 }
@@ -91,7 +87,8 @@ async fn print(
         None => Progress::new("read", length.into_iter().chain(range.limit).min()),
     };
     let mut examined_count = 0;
-    let search = Search::of(range).containing(text_of(&args.filter)).having(text_of(&args.having));
+    let search = args.filter.iter().fold(Search::of(range), Search::containing);
+    let search = args.having.iter().fold(search, Search::having);
     let mut pages = client.search(search);
     loop {
         let next = cluster::report_delay(pages.try_next(), cluster::obstacle(client)).await;
@@ -117,11 +114,9 @@ async fn follow(client: &Client, args: &cli::Read, range: Range) -> Result<(), C
     }
     let after = range.start.and_then(EntryId::previous).unwrap_or(EntryId::MIN);
     let mut left = range.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-    let follow = Follow::of(range.stream)
-        .after(after)
-        .containing(text_of(&args.filter))
-        .having(text_of(&args.having))
-        .until(text_of(&args.until));
+    let follow = args.filter.iter().fold(Follow::of(range.stream).after(after), Follow::containing);
+    let follow = args.having.iter().fold(follow, Follow::having);
+    let follow = args.until.iter().fold(follow, Follow::until);
     let mut pages = client.follow(if allows_gaps(args) { follow.allow_gaps() } else { follow });
     while left > 0
         && let Some(mut page) = pages.try_next().await.map_err(|error| failed(args, &error))?

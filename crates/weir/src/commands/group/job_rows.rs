@@ -19,18 +19,25 @@ pub(super) struct Job {
 /// A job as a cancellation has found it.
 pub(super) struct Found(pub(super) Job);
 
+impl Job {
+    fn of(ListedJob { entry, state, .. }: &ListedJob) -> Self {
+        let is_scheduled = matches!(state, JobState::Scheduled { .. });
+        Self { id: (!is_scheduled).then_some(entry.id), state: state.clone() }
+    }
+}
+
 impl Row for ListedJob {
     const HEAD: &[&str] = &["id", "state", "details", "fields"];
     const EMPTY: &str = Job::EMPTY;
 
     fn cells(&self) -> Vec<String> {
-        let mut cells = Job { id: Some(self.entry.id), state: self.state.clone() }.cells();
+        let mut cells = Job::of(self).cells();
         cells.push(out::fields(&self.entry.fields));
         cells
     }
 
     fn json(&self) -> Value {
-        let mut line = Job { id: Some(self.entry.id), state: self.state.clone() }.json();
+        let mut line = Job::of(self).json();
         line["fields"] = json!(WrittenFields(&self.entry.fields));
         line
     }

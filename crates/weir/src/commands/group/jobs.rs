@@ -102,19 +102,21 @@ fn cancel_named(args: &cli::Cancel, names: &[JobName]) -> Result<(), CommandErro
 fn cancel_selected(args: &cli::Cancel) -> Result<(), CommandError> {
     let cli::Cancel { names, common, reason, .. } = args;
     let selection = || args.selection.with_state(args.state.as_ref());
-    let count =
-        || with_group(common, names, async |group| group.cancel_all_dry_run(selection()).await);
+    let preview =
+        || with_group(common, names, async |group| group.preview_cancel(selection()).await);
+    let reason = reason.clone().unwrap_or_default();
     if args.dry_run {
-        listing::print_counts(&[("cancelled", count()?)], common.json);
+        listing::print_counts(&[("cancelled", preview()?.count)], common.json);
         out::note("nothing was changed");
         return Ok(());
     }
-    if !args.yes {
-        confirm::ask(&format!("this cancels {} of the jobs of {}", count()?, names.group))?;
-    }
-    let cancelled = with_group(common, names, async |group| {
-        group.cancel_all(selection(), reason.clone().unwrap_or_default()).await
-    })?;
+    let cancelled = if args.yes {
+        with_group(common, names, async |group| group.cancel_all(selection(), reason).await)?
+    } else {
+        let preview = preview()?;
+        confirm::ask(&format!("this cancels {} of the jobs of {}", preview.count, names.group))?;
+        with_group(common, names, async |group| group.confirm_cancel(preview, reason).await)?
+    };
     listing::print_counts(&[("cancelled", cancelled)], common.json);
     Ok(())
 }

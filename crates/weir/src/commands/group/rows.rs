@@ -48,11 +48,12 @@ impl Row for (Bytes, GroupStatus) {
             Some((_, key)) if group.dead_letter_blocked => {
                 format!("{} is no stream, or is being restored", word(key))
             }
-            dead_letter => or_dash(dead_letter.map(|_| match group.own_dead_letters_count {
+            None if group.dead_letters_count == 0 => or_dash(None::<u64>),
+            _ => match group.own_dead_letters_count {
                 Some(count) => count.to_string(),
                 None if group.dead_letters_count == 0 => "0".to_owned(),
                 None => format!("up to {}", group.dead_letters_count),
-            })),
+            },
         };
         vec![
             word(stream),
