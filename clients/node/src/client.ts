@@ -1,8 +1,9 @@
 // `Client`: appending, scheduling and reading.
 
+import { types } from "node:util";
 import { Appender } from "./appender";
 import { CallMany } from "./call-many";
-import { bytesOf, Entry, type Fields, fieldMessages, idBefore, idMessage, idOf, jobIdMessage, refuseUnknown, whole } from "./entry";
+import { checkedOptions, checkFlags, text, bytesOf, Entry, type Fields, fieldMessages, idBefore, idMessage, idOf, jobIdMessage, refuseUnknown, whole } from "./entry";
 import { loginOfEnvironment, passwordOfEnvironment } from "./environment";
 import { type Erased, type EraseOptions, erase } from "./erasure";
 import { Conflict, UnknownOutcome, WeirError } from "./errors";
@@ -18,6 +19,7 @@ import { type Attempt, Nodes, type Settings } from "./nodes";
 import { randomName } from "./random-name";
 import type { Schema } from "./schema";
 import { type FollowOptions, follow, type RangeOptions, read } from "./reading";
+import { OpenRequests } from "./open-requests";
 import { SharedReads } from "./shared-reads";
 import { SharedWrites } from "./shared-writes";
 import { Stream } from "./stream";
@@ -88,13 +90,16 @@ export class Client {
   readonly #appender: Appender;
   readonly #callMany: CallMany;
   readonly #reads: SharedReads;
+  readonly #requests = new OpenRequests();
   readonly #writes: SharedWrites;
   readonly #watches: JobWatches;
   readonly #tracing: Tracing;
 
   constructor(options: ClientOptions | string = {}) {
     const stated: ClientOptions = typeof options === "string" ? { nodes: options } : options;
-    const all = stated.nodes === undefined ? { ...loginOfEnvironment(), password: stated.password ?? passwordOfEnvironment(), ...stated } : stated;
+    // An option that is undefined must not hide the environment's, or its password could be sent without its TLS.
+    const defined: ClientOptions = Object.fromEntries(Object.entries(stated).filter(([, value]) => value !== undefined));
+    const all = stated.nodes === undefined ? { ...loginOfEnvironment(), password: stated.password ?? passwordOfEnvironment(), ...defined } : stated;
     const { nodes = process.env.WEIR_NODE || DEV_NODES, user, password, tls, timeoutMs, proxy, tracing, ...rest } = all;
     refuseUnknown(rest);
     this.#tracing = tracingOf(tracing);
@@ -109,7 +114,9 @@ export class Client {
 
   /** Appends, schedules, cancellations and small reads that were called before are still sent. Await it before `process.exit`. */
   async close(): Promise<void> {
-    await Promise.all([this.#appender.close(), this.#reads.untilSent(), this.#writes.untilDone()]);
+    // A cancellation may wait for an append, and is sent only then.
+    await Promise.all([this.#appender.close(), this.#requests.untilDone()]);
+    await Promise.all([this.#reads.untilSent(), this.#writes.untilDone()]);
     this.#nodes.close();
     this.#callMany.close();
     this.#watches.close();
@@ -122,16 +129,20 @@ export class Client {
   async append(stream: string, fields: Fields | object, options: AppendOptions = {}): Promise<string> {
     // A single entry with a condition is the same request by either method.
     if ("lastId" in options) return (await this.appendAll(stream, [fields], options))[0] as string;
-    const request = { stream: Buffer.from(stream), fields: fieldMessages(fields), ...ownId(options) };
-    return (await this.#tracing.sending(stream, [request], () => this.#appender.append(stream, request)))[0] as string;
+    const own = ownId(options);
+    const request = { stream: Buffer.from(text("stream", stream)), fields: fieldMessages(fields), ...own };
+    const sent = this.#tracing.sending(stream, [request], () => this.#appender.append(stream, request));
+    return (await this.#requests.note([stream], own, sent))[0] as string;
   }
 
   /** As `append`, for up to 1,000 entries: all or none. */
   async appendAll(stream: string, entries: readonly (Fields | object)[], options: AppendOptions = {}): Promise<string[]> {
-    const { lastId: _lastId, ...others } = options;
-    const request = { ...ownId(others), ...conditionOf(options), stream, entries: entryMessages(entries) };
+    const { lastId: _lastId, ...others } = checkedOptions(options, '{ requestId: "order-7" }');
+    const own = ownId(others);
+    const request = { ...own, ...conditionOf(options), stream: text("stream", stream), entries: entryMessages(entries) };
+    if (entries.length === 0 && "lastId" in options) throw new TypeError("lastId needs at least one entry");
     if (entries.length === 0) return [];
-    return await this.#tracing.sending(stream, request.entries, () => this.#appender.append(stream, request));
+    return await this.#requests.note([stream], own, this.#tracing.sending(stream, request.entries, () => this.#appender.append(stream, request)));
   }
 
   /**
@@ -144,19 +155,22 @@ export class Client {
     const attempt: Attempt<AppendMultiResponse__Output> = (node, ...rest) => node.streams.appendMulti(request, ...rest);
     const streams = appends.map((it) => it.stream).join(",");
     const sent = this.#tracing.sending(streams, request.appends.flatMap((it) => it.entries), () => this.#nodes.call(attempt, true, appends[0]?.stream));
-    const { ids } = await sent.catch(throwAsConflict).catch(addIfUnknown(names));
+    const { ids } = await this.#requests.note(appends.map((it) => it.stream), names, sent).catch(throwAsConflict).catch(addIfUnknown(names));
     return request.appends.map((it) => ids.splice(0, it.entries.length).map(idOf));
   }
 
   /** Appends an entry later, and returns its name. The metadata of an `UnknownOutcome` has that, too. */
-  async schedule(stream: string, fields: Fields | object, { name = "", replace = false, maxWaitMs, requestId, producer, ...time }: When): Promise<string> {
+  async schedule(stream: string, fields: Fields | object, when: When): Promise<string> {
+    const { name = "", replace = false, maxWaitMs, requestId, producer, ...time } = checkedOptions(when, "{ delayMs: 60000 }");
+    if (when.name !== undefined) text("name", when.name);
+    checkFlags({ replace });
     const due = dueOf(time);
     const own = requestId === undefined ? undefined : requestFields({ requestId, producer });
     // The others need the caller's name, and the node says so.
     const named = { name: name || own || replace || due.repeat ? name : randomName() };
     // 0 would be no limit.
     const waitMsMax = maxWaitMs === undefined ? 0 : Math.max(whole("maxWaitMs", maxWaitMs), 1);
-    const request = { ...due, stream, fields: fieldMessages(fields), replace, waitMsMax, ...named, ...own };
+    const request = { ...due, stream: text("stream", stream), fields: fieldMessages(fields), replace, waitMsMax, ...named, ...own };
     // A name is free again once its entry is due, and a late replacement would undo a newer one.
     const isFar = (time.delayMs ?? 0) >= this.#nodes.timeoutMs + LATE_WRITE_MS;
     const repeatable = Boolean(own?.requestId) || (!replace && (isFar || due.repeat !== undefined));
@@ -170,7 +184,8 @@ export class Client {
         attempt: (node, ...rest) => node.streams.schedule(request, ...rest),
         repeatable,
       });
-    return (await this.#tracing.sending(stream, [request], send, due.repeat !== undefined).catch(addIfUnknown(own ?? named))).name;
+    const sent = this.#tracing.sending(stream, [request], send, due.repeat !== undefined);
+    return (await this.#requests.note([stream], own, sent).catch(addIfUnknown(own ?? named))).name;
   }
 
   /** Cancels a scheduled entry. Returns false if none has this name: it may have been appended. */
@@ -249,7 +264,7 @@ export class Client {
 
   /** A consumer group, which need not exist yet. */
   group(stream: string, name: string): Group {
-    const shared = { reads: this.#reads, writes: this.#writes, watches: this.#watches };
+    const shared = { requests: this.#requests, reads: this.#reads, writes: this.#writes, watches: this.#watches };
     return new Group({ nodes: this.#nodes, ...shared, tracing: this.#tracing, convert: (job) => job, dataOf: () => undefined, storedAs: bytesOf }, stream, name);
   }
 
@@ -294,8 +309,11 @@ function dueOf({ delayMs, at, everyMs, cron, zone, noOverlap, ...rest }: When): 
   if ([delayMs, at, everyMs, cron].filter((it) => it !== undefined).length !== 1 || (zone && !cron)) {
     throw new TypeError("give one of delayMs, at, everyMs and cron; zone goes with cron");
   }
+  checkFlags({ noOverlap: noOverlap ?? false });
   if (noOverlap && everyMs === undefined && !cron) throw new TypeError("noOverlap goes with everyMs or cron");
   if (delayMs !== undefined) return { delayMs: whole("delayMs", delayMs) };
+  // `Number` would make a time in 1970 of null, true or empty text, and the entry would be due at once.
+  if (at !== undefined && !types.isDate(at) && typeof at !== "number") throw new TypeError("at must be a Date, or a Unix time in milliseconds");
   if (at !== undefined) return { timeMs: whole("at", Number(at)) };
   return { repeat: { everyMs: whole("everyMs", everyMs), cron, zone, noOverlap } };
 }
@@ -308,7 +326,9 @@ function addIfUnknown(metadata: Record<string, string>): (error: unknown) => nev
 }
 
 /** The producer and the request id by which a node knows a repeated append, if the caller has chosen them. */
-function ownId({ requestId, producer, firstWins = false, ...rest }: AppendOptions): { producer?: string; requestId?: string; firstWins?: boolean } {
+function ownId(options: AppendOptions): { producer?: string; requestId?: string; firstWins?: boolean } {
+  const { requestId, producer, firstWins = false, ...rest } = checkedOptions(options, '{ requestId: "order-7" }');
   refuseUnknown(rest);
+  checkFlags({ firstWins });
   return requestId === undefined ? {} : { ...requestFields({ requestId, producer }), firstWins };
 }

@@ -62,7 +62,7 @@ export function idOf(message?: EntryId__Output | null): string {
 
 export function idMessage(text: string): EntryId__Output {
   const [, ms, seq = "0"] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? [];
-  if (ms === undefined) throw new TypeError(`"${text}" is no entry id, such as "0" or "1700000000000-0"`);
+  if (ms === undefined || [ms, seq].some((it) => it.length >= 20 && BigInt(it) >= 2n ** 64n)) throw new TypeError(`"${text}" is no entry id, such as "0" or "1700000000000-0"`);
   return { ms, seq };
 }
 
@@ -123,13 +123,30 @@ function hidesContents(value: object, kind: string): boolean {
 
 /** Rounds a count or a time up. The encoder would make 0 of NaN, and a huge number of a negative one. */
 export function whole(name: string, number = 0): number {
-  if (!Number.isFinite(number) || number < 0) throw new RangeError(`${name} must be a number of at least 0, not ${number}`);
+  if (!Number.isFinite(number) || number < 0 || number > Number.MAX_SAFE_INTEGER) throw new RangeError(`${name} must be a number of at least 0, not ${number}`);
   return Math.ceil(number);
 }
 
-/** Throws for a number or a text in the place of options. A number would be ignored. */
+/** As `whole`, for a number of things. The encoder would wrap a larger one around. */
+export function count(name: string, number = 0, max = Number.MAX_SAFE_INTEGER): number {
+  if (!Number.isInteger(number) || number < 0 || number > max) throw new RangeError(`${name} must be a whole number from 0 to ${max}, not ${number}`);
+  return number;
+}
+
+/** Throws unless a name or a condition is text that is not empty. The encoder would make the same text of all objects. */
+export function text(name: string, value: string): string {
+  if (typeof value !== "string" || value === "") throw new TypeError(`${name} must be text that is not empty`);
+  return value;
+}
+
+/** The encoder would make true of the text "false". */
+export function checkFlags(flags: Record<string, unknown>): void {
+  for (const [name, value] of Object.entries(flags)) if (typeof value !== "boolean") throw new TypeError(`${name} must be true or false`);
+}
+
+/** Throws for a number, a text, a list or a date in the place of options. It would be taken for no options at all. */
 export function checkedOptions<T extends object>(options: T, example: string): T {
-  if (typeof options !== "object") throw new TypeError(`the options must be an object, such as ${example}`);
+  if (Object.prototype.toString.call(options) !== "[object Object]") throw new TypeError(`the options must be an object, such as ${example}`);
   return options;
 }
 

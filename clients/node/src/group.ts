@@ -1,7 +1,7 @@
 // `Group`: declaring and inspecting a consumer group, and working for it.
 
 import { type BatchHandler, type BatchOptions, workInBatches } from "./batches";
-import { checkedOptions, type Entry, refuseUnknown, whole } from "./entry";
+import { checkFlags, count, text, checkedOptions, type Entry, refuseUnknown, whole } from "./entry";
 import { WeirError } from "./errors";
 import type { DeclareGroupResponse__Output } from "./generated/weir/v1/DeclareGroupResponse";
 import type { Group__Output } from "./generated/weir/v1/Group";
@@ -13,10 +13,11 @@ import { type JobName, type NameFields, nameFields, shown } from "./job-name";
 import { JobState } from "./job-state";
 import type { JobWatches } from "./job-watches";
 import type { Nodes } from "./nodes";
+import type { OpenRequests } from "./open-requests";
 import { fieldText, type StoredAs } from "./reading";
 import type { Warn } from "./runs";
 import { cancelJobs, type ListedJob, listJobs, redrive } from "./selected-jobs";
-import { checkFlags, refuseUnset, type Selection, selectionMessage } from "./selection";
+import { refuseUnset, type Selection, selectionMessage } from "./selection";
 import type { SharedReads } from "./shared-reads";
 import type { SharedWrites } from "./shared-writes";
 import type { Tracing } from "./tracing";
@@ -104,6 +105,7 @@ export interface Depth {
 export interface Internals<J extends Job> {
   nodes: Nodes;
   reads: SharedReads;
+  requests: OpenRequests;
   writes: SharedWrites;
   watches: JobWatches;
   tracing: Tracing;
@@ -132,7 +134,7 @@ export class Group<J extends Job = Job> {
   constructor(internals: Internals<J>, readonly stream: string, readonly name: string) {
     this.#internals = internals;
     this.#nodes = internals.nodes;
-    this.#names = { stream, group: name };
+    this.#names = { stream: text("stream", stream), group: text("group", name) };
   }
 
   get [INTERNALS](): Internals<J> {
@@ -143,7 +145,9 @@ export class Group<J extends Job = Job> {
    * Creates the group and its stream, or sets these options and keeps all others. It writes nothing if they match, so every
    * worker may call it at its start. A new group gets the dead-letter stream `{STREAM}:dead`.
    */
-  async declare({ fromEnd, keepFinishedMs, warn = warnOnConsole, ...options }: DeclareOptions = {}): Promise<this> {
+  async declare(all: DeclareOptions = {}): Promise<this> {
+    const { fromEnd = false, keepFinishedMs, warn = warnOnConsole, ...options } = checkedOptions(all, "{ maxDeliver: 5 }");
+    checkFlags({ fromEnd });
     const named = Object.entries(FIELDS).filter(([name]) => options[name as keyof PolicyOptions] !== undefined);
     const fields = [...named.flatMap(([, fields]) => fields), ...(options.protect === false ? ["no_protect"] : [])];
     const request = {
@@ -158,7 +162,9 @@ export class Group<J extends Job = Job> {
   }
 
   /** Creates the group and its stream, unless it exists with this policy. */
-  async create({ fromEnd, existOk, ...options }: GroupOptions = {}): Promise<this> {
+  async create(all: GroupOptions = {}): Promise<this> {
+    const { fromEnd = false, existOk = false, ...options } = checkedOptions(all, "{ maxDeliver: 5 }");
+    checkFlags({ fromEnd, existOk });
     const position = fromEnd ? { end: true } : null;
     const request = { ...this.#names, policy: policyOf(this.stream, options), position };
     try {
@@ -204,7 +210,7 @@ export class Group<J extends Job = Job> {
   /** The jobs in a `state`, or all but the unknown ones, with the options by which `read` selects entries. The oldest comes first. */
   async *jobs(selection: Selection = {}): AsyncGenerator<ListedJob<J extends { data: infer T } ? T : undefined>> {
     const { dataOf } = this.#internals;
-    yield* listJobs(this.#nodes, this.#names, this.#selection(selection), dataOf as (entry: Entry) => never);
+    yield* listJobs(this.#nodes, this.#names, this.#selection(checkedOptions(selection, '{ state: "dead" }')), dataOf as (entry: Entry) => never);
   }
 
   /**
@@ -222,14 +228,16 @@ export class Group<J extends Job = Job> {
       refuseUnknown(others);
       return this.#cancelOne(nameFields(which), reason);
     }
-    const { dryRun = false, ...unknown } = others;
+    const { dryRun = false, ...unknown } = refuseUnset(others);
     refuseUnknown(unknown);
     checkFlags({ dryRun });
-    return cancelJobs(this.#nodes, { ...this.#names, selection: this.#selection(refuseUnset(which)), reason, dryRun });
+    return cancelJobs(this.#nodes, { ...this.#names, selection: this.#selection(refuseUnset(checkedOptions(which, '{ state: "waiting" }'))), reason, dryRun });
   }
 
   async #cancelOne(job: NameFields, reason: string): Promise<JobState> {
     const request = { ...this.#names, ...job, reason };
+    const earlier = this.#internals.requests.endOf(this.stream, job.request);
+    if (earlier) await earlier;
     const before = await this.#internals.writes.write<Job__Output>({
       stream: this.stream,
       name: `job ${shown(job)} ${this.name}`,
@@ -247,8 +255,9 @@ export class Group<J extends Job = Job> {
    * Gives its dead letters back to the group: all, or those of a selection as for `jobs`. Throws `LettersKept` if some stay, because their
    * entries no longer exist.
    */
-  async redrive({ addMissing = false, afresh = false, ...selection }: RedriveOptions = {}): Promise<{ redriven: number; kept: number }> {
-    checkFlags({ afresh });
+  async redrive(options: RedriveOptions = {}): Promise<{ redriven: number; kept: number }> {
+    const { addMissing = false, afresh = false, ...selection } = checkedOptions(options, "{ addMissing: true }");
+    checkFlags({ addMissing, afresh });
     return redrive(this.#nodes, { ...this.#names, selection: this.#selection(refuseUnset(selection)), addMissing, afresh });
   }
 
@@ -283,26 +292,29 @@ function policyOf(stream: string, options: PolicyOptions): Policy {
   const { ackWaitMs = 30_000, backoffMs = [], maxDeliver, deadLetter, protect, startWithinMs, newestWins, ...others } = options;
   const { orderBy, maxPending, jitterPercent, fairBy, perKey, rate, maxBacklog, priorityBy, keepOutcomesMs, ...rest } = others;
   refuseUnknown(rest);
-  checkFlags({ newestWins: newestWins ?? false });
+  // Null would clear the option of a group that is in use.
+  for (const [name, value] of Object.entries(options)) if (value === null) throw new TypeError(`${name} is null; leave it out, or give 0 or "" for none`);
+  for (const [name, value] of Object.entries({ deadLetter, orderBy, fairBy, priorityBy })) if (value !== undefined && value !== "") text(name, value);
+  checkFlags({ newestWins: newestWins ?? false, protect: protect ?? false });
   const usualDeadLetter = stream.includes("}") ? `${stream}:dead` : `{${stream}}:dead`;
   // Unset, these parts accept what an operator has added.
   const unlessEmpty = <T extends object>(part: T) => (Object.values(part).some(Boolean) ? part : null);
   return {
     ackWaitMs: whole("ackWaitMs", ackWaitMs),
     backoffMs: backoffMs.map((ms) => whole("backoffMs", ms)),
-    deliveriesMax: whole("maxDeliver", maxDeliver),
+    deliveriesMax: count("maxDeliver", maxDeliver, 2 ** 32 - 1),
     deadLetterStream: deadLetter ?? (maxDeliver ? usualDeadLetter : ""),
     protect,
     noProtect: protect === false || undefined,
     startWithinMs: startWithinMs === undefined ? undefined : whole("startWithinMs", startWithinMs),
     newestWins,
-    controls: unlessEmpty({ orderBy, pendingMax: whole("maxPending", maxPending), jitterPercent: whole("jitterPercent", jitterPercent) }),
+    controls: unlessEmpty({ orderBy, pendingMax: count("maxPending", maxPending), jitterPercent: count("jitterPercent", jitterPercent, 100) }),
     quotas: unlessEmpty({
       fairBy,
-      perKey: whole("perKey", perKey),
-      rateDeliveries: rate && whole("rate.deliveries", Number(rate.deliveries)),
+      perKey: count("perKey", perKey),
+      rateDeliveries: rate && count("rate.deliveries", Number(rate.deliveries)),
       rateWindowMs: rate && whole("rate.windowMs", Number(rate.windowMs)),
-      backlogMax: whole("maxBacklog", maxBacklog),
+      backlogMax: count("maxBacklog", maxBacklog),
     }),
     jobOptions: unlessEmpty({ priorityBy, keepOutcomesMs: whole("keepOutcomesMs", keepOutcomesMs) }),
   };

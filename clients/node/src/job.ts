@@ -1,7 +1,7 @@
 // What a handler gets, and how its exception settles the delivery.
 
 import { inspect, types } from "node:util";
-import { Entry, refuseUnknown, whole } from "./entry";
+import { checkedOptions, Entry, refuseUnknown, whole } from "./entry";
 import type { Delivery__Output } from "./generated/weir/v1/Delivery";
 import type { RetryRules__Output } from "./generated/weir/v1/RetryRules";
 import type { Settlement } from "./generated/weir/v1/Settlement";
@@ -92,10 +92,12 @@ export class Job extends Entry {
 export class Retry extends Error {
   readonly delayMs?: number;
 
-  constructor(reason = "", { delayMs, ...rest }: { delayMs?: number } = {}) {
+  constructor(reason = "", options: { delayMs?: number } = {}) {
     super(reason);
+    if (!(typeof reason === "string" || (reason as unknown) instanceof Error || types.isNativeError(reason))) throw new TypeError('give the reason first, as in new Retry("busy", { delayMs: 60000 })');
+    const { delayMs, ...rest } = checkedOptions(options, "{ delayMs: 60000 }");
     refuseUnknown(rest);
-    if (delayMs !== undefined) this.delayMs = Math.min(whole("delayMs", delayMs), DELAY_MS_MAX);
+    if (delayMs !== undefined) this.delayMs = checkedDelay(delayMs);
   }
 }
 
@@ -108,8 +110,13 @@ export class Snooze extends Error {
 
   constructor({ delayMs }: { delayMs: number }) {
     super("snoozed");
-    this.delayMs = Math.min(whole("delayMs", Number(delayMs)), DELAY_MS_MAX);
+    this.delayMs = checkedDelay(delayMs ?? Number.NaN);
   }
+}
+
+function checkedDelay(delayMs: number): number {
+  if (delayMs > DELAY_MS_MAX) throw new RangeError("delayMs must be at most 30 days; schedule a new job for a later time");
+  return whole("delayMs", delayMs);
 }
 
 const GENERATOR_REFUSAL = "a generator is no handler, since nothing would run it; use a plain or an async function";

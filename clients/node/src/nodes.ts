@@ -2,7 +2,7 @@
 
 import { EventEmitter } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type CallOptions, connectivityState, Metadata, type requestCallback, type ServiceError, status } from "@grpc/grpc-js";
+import { type CallOptions, connectivityState, Metadata, type requestCallback, status } from "@grpc/grpc-js";
 import { errorOf, Failure, Unavailable, UnknownOutcome, WeirError } from "./errors";
 import { Gate } from "./gate";
 import type { Leader__Output } from "./generated/weir/v1/Leader";
@@ -90,6 +90,7 @@ export class Nodes {
     if (!this.#all[0]) throw new TypeError('name the gRPC ports of the nodes, such as "127.0.0.1:6381,127.0.0.1:6391"');
     this.current = this.#all[0];
     this.#leaders = new Leaders(this.#all);
+    if (!(typeof timeoutMs === "number" && timeoutMs > 0)) throw new RangeError(`timeoutMs must be a number above 0, not ${timeoutMs}`);
     this.timeoutMs = timeoutMs;
     this.firstAttemptMs = Math.min(FIRST_ATTEMPT_MS, timeoutMs / 4);
     this.gates = { unary: new Gate(timeoutMs), range: new Gate(timeoutMs), follower: new Gate(timeoutMs) };

@@ -1,7 +1,7 @@
 // Reading and following a stream.
 
 import { types } from "node:util";
-import { bytesOf, Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from "./entry";
+import { checkedOptions, checkFlags, text, bytesOf, Entry, idBefore, idMessage, idOf, refuseUnknown, whole } from "./entry";
 import { PositionLost, Trimmed } from "./errors";
 import type { EntryId__Output } from "./generated/weir/v1/EntryId";
 import type { RangeResponse__Output } from "./generated/weir/v1/RangeResponse";
@@ -54,7 +54,8 @@ export interface FollowOptions extends ReadOptions {
 }
 
 export async function* read(nodes: Nodes, stream: string, all: RangeOptions): AsyncGenerator<Entry> {
-  const { before, reverse, limit, endAtLast, throwIfLost, ...options } = all;
+  const { before, reverse, limit, endAtLast, throwIfLost, ...options } = checkedOptions(all, "{ limit: 10 }");
+  checkFlags({ reverse: reverse ?? false, endAtLast: endAtLast ?? false });
   const reportPositionLost = throwIfLost ?? resumes(options);
   const end = before === undefined ? null : idBefore(idMessage(before));
   const request = { ...requestOf(options), streamText: stream, end, reverse, limit: whole("limit", limit), endAtLast, allowEmptyPages: true };
@@ -72,8 +73,8 @@ export async function* read(nodes: Nodes, stream: string, all: RangeOptions): As
 }
 
 export async function* follow(nodes: Nodes, stream: string, all: FollowOptions): AsyncGenerator<Entry> {
-  const { until = "", throwIfLost, onCaughtUp, onProgress, ...options } = all;
-  const request = { ...requestOf(options), stream, until: fieldText("until", until), reportCaughtUp: onCaughtUp !== undefined };
+  const { until, throwIfLost, onCaughtUp, onProgress, ...options } = checkedOptions(all, '{ after: "0" }');
+  const request = { ...requestOf(options), stream, until: until === undefined ? "" : fieldText("until", until), reportCaughtUp: onCaughtUp !== undefined };
   const start = (node: Node) => node.streams.tail({ ...request, heartbeatMs: HEARTBEAT_MS }, nodes.metadataFor(node));
   const silence = new Silence();
   const watch = silence.watch.bind(silence)<TailResponse__Output>;
@@ -104,23 +105,18 @@ function requestOf(options: ReadOptions): { after: EntryId__Output | null; filte
 }
 
 /** The fields by which a request selects entries. */
-export function selectionOf({ after, since, where = "", having = "" }: ReadOptions): { after: EntryId__Output | null; filter: string; having: string } {
-  return { after: startOf(after, since), filter: text("where", where), having: fieldText("having", having) };
+export function selectionOf({ after, since, where, having }: ReadOptions): { after: EntryId__Output | null; filter: string; having: string } {
+  return { after: startOf(after, since), filter: where === undefined ? "" : text("where", where), having: having === undefined ? "" : fieldText("having", having) };
 }
 
 export function fieldText(option: string, field: FieldFilter, storedAs: StoredAs = bytesOf): string {
   if (typeof field !== "object" || field === null) return text(option, field);
   const pairs = Object.entries(field);
   const [name = "", value] = pairs[0] ?? [];
-  if (pairs.length !== 1 || name.includes("=") || value === null || value === undefined) {
+  if (Array.isArray(field) || pairs.length !== 1 || name.includes("=") || value === null || value === undefined) {
     throw new TypeError(`${option} takes one field, such as { done: true }; its name can't have "=", and its value can't be null`);
   }
   return `${name}=${new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(storedAs(name, value))}`;
-}
-
-function text(option: string, value: string): string {
-  if (typeof value !== "string") throw new TypeError(`${option} must be text, such as "order=4711"`);
-  return value;
 }
 
 function startOf(after?: string, since?: Date): EntryId__Output | null {

@@ -136,7 +136,8 @@ export class Runs {
   }
 
   settle(run: Run, outcome: Settlement): void {
-    this.ended.push({ run, settlement: { token: run.delivery.token, ...outcome } });
+    const { token, count } = run.delivery;
+    this.ended.push({ run, settlement: { token, ...outcome } });
     if (outcome.action !== "ACK") return;
     if (this.#unconfirmed.size === UNCONFIRMED_MAX) this.#unconfirmed.delete(this.#unconfirmed.keys().next().value ?? "");
     this.#unconfirmed.set(run.job.id, { count, at: performance.now(), outcome });

@@ -14,13 +14,14 @@ import type { Names } from "./worker";
 
 const PAGE_JOBS = 1000;
 
-/** A job's entry, with the state that it had when it was listed. */
+/** A job's entry, with the state that it had when it was listed. A scheduled job has an empty id; its state has its name. */
 export class ListedJob<T = unknown> extends Entry {
   readonly state: JobState;
   readonly #dataOf: (entry: Entry) => T;
 
   constructor(message: ListedJob__Output, dataOf: (entry: Entry) => T) {
     super(message.entry);
+    if (!message.entry?.id) Object.assign(this, { id: "" });
     this.state = new JobState(message.job as NonNullable<typeof message.job>);
     this.#dataOf = dataOf;
   }

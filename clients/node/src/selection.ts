@@ -1,6 +1,6 @@
 // The conditions that select entries for an erasure, or jobs to list, cancel or redrive.
 
-import { idBefore, idMessage, refuseUnknown } from "./entry";
+import { idBefore, idMessage, refuseUnknown, text } from "./entry";
 import type { Selection as SelectionMessage } from "./generated/weir/v1/Selection";
 import type { StateName } from "./job-state";
 import { type RangeOptions, selectionOf } from "./reading";
@@ -15,7 +15,7 @@ export interface Selection extends EntrySelection {
 
 export function selectionMessage({ after, since, before, where, having, state, ...unknown }: Selection): SelectionMessage {
   refuseUnknown(unknown);
-  if ([where, having, state].includes("")) throw new TypeError("an empty where, having or state would match every entry");
+  if (state !== undefined) text("state", state);
   return { ...selectionOf({ after, since, where, having }), end: before === undefined ? null : idBefore(idMessage(before)), state };
 }
 
@@ -23,9 +23,4 @@ export function selectionMessage({ after, since, before, where, having, state, .
 export function refuseUnset<T extends object>(selection: T): T {
   for (const [name, value] of Object.entries(selection)) if (value == null) throw new TypeError(`${name} is ${value}; leave it out to select without it`);
   return selection;
-}
-
-/** The encoder would make true of the text "false". */
-export function checkFlags(flags: Record<string, unknown>): void {
-  for (const [name, value] of Object.entries(flags)) if (typeof value !== "boolean") throw new TypeError(`${name} must be true or false`);
 }

@@ -1,7 +1,7 @@
 // `Stream`: a stream whose entries have a type.
 
 import type { AppendOptions, Client, StreamAppend, When } from "./client";
-import type { Entry } from "./entry";
+import { checkedOptions, type Entry } from "./entry";
 import type { Erased, EraseOptions } from "./erasure";
 import { InvalidPayload } from "./errors";
 import { Group, INTERNALS } from "./group";
@@ -67,8 +67,9 @@ export class Stream<Input, Output = Input> {
     yield* this.#typedAll(this.client.follow(this.name, { ...options, ...fields }), onInvalid);
   }
 
-  async erase({ having, ...options }: EraseOptions): Promise<Erased> {
-    return this.client.erase(this.name, { ...options, having: having === undefined ? having : this.#fieldText("having", having) });
+  async erase(options: EraseOptions): Promise<Erased> {
+    const { having } = checkedOptions(options, '{ having: "user=7" }');
+    return this.client.erase(this.name, having === undefined ? options : { ...options, having: fieldText("having", having, this.#storedAs) });
   }
 
   group(name: string): Group<TypedJob<Output>> {
@@ -78,8 +79,8 @@ export class Stream<Input, Output = Input> {
 
   readonly #storedAs: StoredAs = (name, value) => fieldOf(this.schema, name, value);
 
-  #fieldText(option: string, field: FieldFilter = ""): string {
-    return fieldText(option, field, this.#storedAs);
+  #fieldText(option: string, field: FieldFilter | undefined): string | undefined {
+    return field === undefined ? field : fieldText(option, field, this.#storedAs);
   }
 
   async *#typedAll(entries: AsyncIterable<Entry>, onInvalid: TypedReadOptions["onInvalid"]): AsyncGenerator<TypedEntry<Output>> {

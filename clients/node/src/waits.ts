@@ -15,6 +15,7 @@ import { type JobName, type NameFields, nameFields, shown } from "./job-name";
 import { JobState } from "./job-state";
 import type { JobWatches } from "./job-watches";
 import type { Nodes } from "./nodes";
+import type { OpenRequests } from "./open-requests";
 import type { SharedReads } from "./shared-reads";
 import type { Names } from "./worker";
 
@@ -57,6 +58,7 @@ interface Wait {
 interface Sources {
   nodes: Nodes;
   reads: SharedReads;
+  requests: OpenRequests;
   watches: JobWatches;
 }
 
@@ -69,7 +71,9 @@ export async function readJobs(nodes: Nodes, names: Names, ids: EntryId__Output[
   return jobs as [Job__Output, ...Job__Output[]];
 }
 
-export async function readJob({ nodes, reads }: Sources, names: Names, { id, request }: NameFields): Promise<Job__Output> {
+export async function readJob({ nodes, reads, requests }: Sources, names: Names, { id, request }: NameFields): Promise<Job__Output> {
+  const earlier = requests.endOf(names.stream, request);
+  if (earlier) await earlier;
   const getJobs = { ...names, ids: id ? [id] : [], request };
   const shared = (await reads.read(names.stream, { getJobs }))?.getJobs?.jobs[0];
   return shared ?? ((await nodes.call<GetJobsResponse__Output>((node, ...rest) => node.groups.getJobs(getJobs, ...rest), true, names.stream)).jobs[0] as Job__Output);

@@ -42,6 +42,16 @@ test("a wait fails if its time is over, or no outcome can come", async (t) => {
   assert.throws(() => state.result, new JobFailed(`job ${id} is cancelled: withdrawn`));
 });
 
+test("a cancellation does not overtake the append of its request id, and a slip in an option is refused by its name", async (t) => {
+  const { client } = await temporaryServer(t);
+  const group = await client.group("jobs", "g").declare();
+  const [, before] = await Promise.all([client.append("jobs", { n: 1 }, { requestId: "r" }), group.cancel({ requestId: "r" })]);
+  assert.deepEqual([before.name, (await group.state({ requestId: "r" })).name], ["waiting", "cancelled"]);
+  await assert.rejects(client.schedule("jobs", { n: 1 }, { at: null }), /at must be/);
+  await assert.rejects(client.append("jobs", { n: 1 }, { requestId: "r", firstWins: "false" }), /firstWins must be/);
+  await assert.rejects(group.declare({ maxDeliver: null }), /maxDeliver is null/);
+});
+
 test("waits share one listener of their signal, and end clearly when the client closes", async (t) => {
   const { client } = await temporaryServer(t);
   const group = await client.group("jobs", "g").declare({ keepOutcomesMs: HOUR_MS });

@@ -1,5 +1,6 @@
 """The states, results and cancellation of jobs."""
 
+import asyncio
 import threading
 from dataclasses import dataclass
 from functools import partial
@@ -7,7 +8,7 @@ from functools import partial
 import pytest
 
 import weir
-from weir.testing import work_until_empty
+from weir.testing import Server, work_until_empty
 from weir.v1 import streams_pb2
 
 
@@ -55,6 +56,30 @@ def test_a_condition_that_is_none_changes_nothing(weir_client: weir.Client) -> N
     for call in (group.cancel, group.redrive, partial(weir_client.erase, "jobs")):
         with pytest.raises(TypeError, match="`having` is None"):
             call(where="a", having=None)
+
+
+def test_a_slip_in_an_argument_is_refused_by_its_name(weir_client: weir.Client) -> None:
+    group = weir_client.group("jobs", "g").declare(rate=0)
+    slips = {
+        "request_id": partial(weir_client.append, "jobs", {"n": 1}, request_id=""),
+        "name": partial(weir_client.schedule, "jobs", {"n": 1}, delay=60, name=""),
+        "delay": partial(weir_client.schedule, "jobs", {"n": 1}, delay=True),
+        "having": lambda: list(weir_client.read("jobs", having="")),
+        "where": partial(group.cancel, state="waiting", where=""),
+    }
+    for name, call in slips.items():
+        with pytest.raises((TypeError, ValueError), match=name):
+            call()
+
+
+def test_a_cancellation_does_not_overtake_the_append_of_its_request_id(weir_server: Server) -> None:
+    async def main() -> list[str]:
+        async with weir.aio.Client(weir_server.grpc) as client:
+            group = await client.group("unawaited", "g").declare()
+            _, before = await asyncio.gather(client.append("unawaited", {"n": 1}, request_id="r"), group.cancel(request_id="r"))
+            return [before.name, (await group.state(request_id="r")).name]
+
+    assert asyncio.run(main()) == ["waiting", "cancelled"]
 
 
 def test_each_job_of_a_batch_gets_its_result_however_large_they_are_together(weir_client: weir.Client) -> None:

@@ -1,10 +1,10 @@
 """`Cursor`: the entries that a read has yet to return. It does no I/O."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypedDict
+from typing import Any
 
 import grpc
 from typing_extensions import TypeVar
@@ -17,11 +17,17 @@ from ._entry import (
     id_before,
     id_message,
     id_of,
-    start_of,
 )
 from ._errors import Error, PositionLost, Trimmed
 from ._node import MESSAGE_BYTES_MAX, Connection
 from ._nodes import log
+from ._selection import (
+    FieldFilter,
+    OpenSelection,
+    StoredAs,
+    field_text,
+    selection_fields,
+)
 from ._settings import Metadata
 from ._silence import HEARTBEAT_MS, Silence
 from .v1.reads_pb2 import GetEntryRequest
@@ -31,27 +37,20 @@ from .v1.types_pb2 import EntryId
 EntryType = TypeVar("EntryType", bound=Entry, default=Entry)
 Response = RangeResponse | TailResponse
 Callback = Callable[[], object]
-FieldFilter = str | Mapping[str, object]
-"""`NAME` for a field with any value, and `NAME=VALUE` or `{NAME: value}` for exactly that field."""
-StoredAs = Callable[[str, object], bytes]
 
 
-class _Selection(TypedDict, total=False):
-    after: str | None
-    since: Since | None
-    where: str
-    having: FieldFilter
+class _Reading(OpenSelection, total=False):
     raise_if_trimmed: bool
     raise_if_lost: bool
 
 
-class FollowOptions(_Selection, total=False):
+class FollowOptions(_Reading, total=False):
     until: FieldFilter
     on_caught_up: Callable[[], object] | None
     on_progress: Callable[[str], object] | None
 
 
-class ReadOptions(_Selection, total=False):
+class ReadOptions(_Reading, total=False):
     before: str | None
     reverse: bool
     limit: int | None
@@ -185,19 +184,16 @@ def read_cursor(
     reverse: bool = False,
     limit: int | None = None,
     end_at_last: bool = False,
-    where: str = "",
-    having: FieldFilter = "",
+    where: str | None = None,
+    having: FieldFilter | None = None,
     raise_if_trimmed: bool | None = None,
     raise_if_lost: bool | None = None,
 ) -> Cursor:
     request = RangeRequest(
         stream=stream.encode(),
-        after=start_of(after, since),
-        end=None if before is None else id_before(id_message(before)),
         reverse=reverse,
         end_at_last=end_at_last,
-        filter=option_text("where", where),
-        having=field_text("having", having, stored_as),
+        **selection_fields(stored_as, after=after, since=since, before=before, where=where, having=having),
         allow_empty_pages=True,
         report_position_lost=_raises(raise_if_lost, after),
         message_bytes_max=MESSAGE_BYTES_MAX,
@@ -211,9 +207,9 @@ def follow_cursor(
     *,
     after: str | None = None,
     since: Since | None = None,
-    where: str = "",
-    having: FieldFilter = "",
-    until: FieldFilter = "",
+    where: str | None = None,
+    having: FieldFilter | None = None,
+    until: FieldFilter | None = None,
     raise_if_trimmed: bool | None = None,
     raise_if_lost: bool | None = None,
     on_caught_up: Callable[[], object] | None = None,
@@ -221,10 +217,8 @@ def follow_cursor(
 ) -> Cursor:
     request = TailRequest(
         stream=stream,
-        after=start_of(after, since),
-        filter=option_text("where", where),
-        having=field_text("having", having, stored_as),
-        until=field_text("until", until, stored_as),
+        **selection_fields(stored_as, after=after, since=since, where=where, having=having),
+        until="" if until is None else field_text("until", until, stored_as),
         report_caught_up=on_caught_up is not None,
         heartbeat_ms=HEARTBEAT_MS,
         message_bytes_max=MESSAGE_BYTES_MAX,
@@ -249,18 +243,3 @@ def entry_cursor(request: GetEntryRequest) -> Cursor:
     """Reads one entry by a call of its own."""
     following = EntryId(ms=request.id.ms, seq=request.id.seq + 1)
     return read_cursor(request.stream, after=id_of(id_before(request.id)), before=id_of(following), raise_if_trimmed=False, raise_if_lost=False)
-
-
-def field_text(option: str, wanted: FieldFilter, stored_as: StoredAs) -> str:
-    if not isinstance(wanted, Mapping):
-        return option_text(option, wanted)
-    if len(wanted) != 1 or "=" in "".join(wanted) or None in wanted.values():
-        raise ValueError(f"`{option}` takes one field, such as {{'done': True}}; its name can't have `=`, and its value can't be None")
-    [(name, value)] = wanted.items()
-    return f"{name}={stored_as(name, value).decode()}"
-
-
-def option_text(option: str, value: str) -> str:
-    if not isinstance(value, str):
-        raise TypeError(f"`{option}` must be text, such as 'order=4711', not {value!r}")
-    return value

@@ -114,7 +114,9 @@ def start_of(after: str | None, since: Since | None) -> types_pb2.EntryId | None
         return None if after is None else id_message(after)
     if after not in (None, "0"):
         raise TypeError("give `after` or `since`, not both")
-    time = datetime.now(UTC) - abs(since) if isinstance(since, timedelta) else since
+    if isinstance(since, timedelta) and since < timedelta():
+        raise ValueError(f"`since` is how long ago, and can't be negative: {since!r}")
+    time = datetime.now(UTC) - since if isinstance(since, timedelta) else since
     if not isinstance(time, datetime) or time.tzinfo is None:
         raise TypeError(f"`since` must be a timedelta, or a datetime with a time zone, not {since!r}")
     time_ms = (time - datetime.fromtimestamp(0, UTC)) // timedelta(milliseconds=1)
@@ -142,13 +144,13 @@ def bytes_of(name: str, value: object) -> bytes:
         raise TypeError(f"the field {name!r} cannot be stored as JSON: {error}") from None
 
 
-def ms(time: Seconds) -> int:
-    """Whole milliseconds. A tiny time gives 1, since 0 often means no limit."""
+def ms(name: str, time: Seconds) -> int:
+    """Whole milliseconds. `name` is that of the argument. A tiny time gives 1, since 0 often means no limit."""
     seconds = time.total_seconds() if isinstance(time, timedelta) else time
-    if isinstance(seconds, str):
-        raise TypeError(f"{time!r} is no span of time; give a number of seconds, or a timedelta")
+    if isinstance(seconds, str | bool):
+        raise TypeError(f"`{name}`: {time!r} is no span of time; give a number of seconds, or a timedelta")
     if not 0 <= seconds < math.inf:
-        raise ValueError(f"{time!r} is no span of time")
+        raise ValueError(f"`{name}`: {time!r} is no span of time")
     return max(round(seconds * 1000), int(seconds > 0))
 
 

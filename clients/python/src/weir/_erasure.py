@@ -4,10 +4,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, fields
 from typing import Unpack
 
-from ._cursor import StoredAs
-from ._entry import bytes_of, id_message
+from ._entry import bytes_of, job_id_message
 from ._nodes import Call, Calls
-from ._selection import EntrySelection, refuse_unset, selection_fields
+from ._selection import EntrySelection, StoredAs, refuse_unset, selection_fields
 from .v1.streams_pb2 import EraseRequest
 
 
@@ -41,10 +40,10 @@ def erase(
 ) -> Calls[Erased]:
     if isinstance(ids, str):
         raise TypeError("`ids` takes a list of ids")
-    id_messages = None if ids is None else [id_message(it) for it in ids]
+    id_messages = None if ids is None else [job_id_message(it) for it in ids]
     if id_messages == []:
         raise ValueError("an empty `ids` would match every entry")
-    refuse_unset(selection)
+    refuse_unset({**selection, "dry_run": dry_run})
     selected = selection_fields(stored_as, **selection)
     request = EraseRequest(stream=stream, ids=id_messages, remove_unmatched_results=remove_unmatched_results, dry_run=dry_run, **selected)
     counts = {field.name: 0 for field in fields(Erased)}

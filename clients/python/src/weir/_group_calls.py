@@ -7,7 +7,6 @@ from typing import Any, Generic, NamedTuple, cast
 
 from typing_extensions import TypeVar
 
-from ._cursor import StoredAs
 from ._entry import Seconds, bytes_of, ms
 from ._errors import Error
 from ._job import Job
@@ -22,7 +21,7 @@ from ._selected_jobs import (
     redrive,
     selection_message,
 )
-from ._selection import Selection, refuse_unset
+from ._selection import Selection, StoredAs, refuse_unset
 from ._tracing import Tracing
 from ._waits import Wait, read_job
 from ._worker_plan import WorkerPlan
@@ -93,7 +92,7 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         """
         if size < 1:
             raise ValueError("size must be at least 1")
-        return self._worker_for(self._plan(handler, size, ms(max_wait) / 1000, name, timeout, drain_timeout))
+        return self._worker_for(self._plan(handler, size, ms("max_wait", max_wait) / 1000, name, timeout, drain_timeout))
 
     @abstractmethod
     def _worker_for(self, plan: WorkerPlan) -> _Worker: ...
@@ -110,8 +109,8 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
             tracing=self._tracing,
             concurrency=concurrency,
             max_wait=max_wait,
-            timeout=ms(timeout) / 1000 or None,
-            drain_timeout=ms(drain_timeout) / 1000,
+            timeout=ms("timeout", timeout) / 1000 or None,
+            drain_timeout=ms("drain_timeout", drain_timeout) / 1000,
         )
 
     def _declare(self, keep_finished: Seconds | None, from_end: bool, options: Options) -> Calls[None]:
@@ -119,8 +118,8 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
             stream=self.stream,
             group=self.name,
             patch=patch_of(options),
-            position=groups_pb2.Position(end=True) if from_end else None,
-            keep_finished_ms=None if keep_finished is None else ms(keep_finished),
+            position=_position(from_end),
+            keep_finished_ms=None if keep_finished is None else ms("keep_finished", keep_finished),
         )
         declared = yield Call(lambda node: node.groups.DeclareGroup, request, repeatable=True)
         for warning in declared.warnings:
@@ -130,7 +129,7 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         policy = policy_of(options)
         if policy.deliveries_max and not policy.dead_letter_stream:
             policy.dead_letter_stream = f"{self.stream}:dead" if "}" in self.stream else f"{{{self.stream}}}:dead"
-        position = groups_pb2.Position(end=True) if from_end else None
+        position = _position(from_end)
         request = groups_pb2.CreateGroupRequest(stream=self.stream, group=self.name, policy=policy, position=position)
         try:
             yield Call(lambda node: node.groups.CreateGroup, request, repeatable=True)
@@ -148,7 +147,7 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
         return state_of((yield from read_job((self.stream, self.name), name)))
 
     def _wait_for(self, name: JobName, timeout: Seconds | None, seen_version: int | None = None) -> Wait:
-        return Wait((self.stream, self.name), name, None if timeout is None else ms(timeout) / 1000, seen_version)
+        return Wait((self.stream, self.name), name, None if timeout is None else ms("timeout", timeout) / 1000, seen_version)
 
     def _cancel(self, job_id: str | None, reason: str, options: CancelOptions) -> Calls[JobState | int]:
         others: dict[str, Any] = dict(options)
@@ -180,3 +179,10 @@ class GroupCalls(ABC, Generic[_Transport, _Worker, JobType]):
 
 def _is_known(job: groups_pb2.Job) -> bool:
     return job.state != groups_pb2.JOB_STATE_UNKNOWN
+
+
+def _position(from_end: bool) -> groups_pb2.Position | None:
+    """Where a new group begins. Text such as "false" would count as true, and the group would skip all jobs."""
+    if not isinstance(from_end, bool):
+        raise TypeError(f"`from_end` must be True or False, not {from_end!r}")
+    return groups_pb2.Position(end=True) if from_end else None

@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Awaitable, Iterator
 from dataclasses import dataclass, field
+from datetime import timedelta
 from typing import Any, Literal, TypeVar, cast
 
 from ._entry import Entry, Seconds, TypedEntry, fields_of, id_of, ms
@@ -77,12 +78,20 @@ class TypedJob(Job, TypedEntry[_T_co]):
     """A job of a typed stream. Its payload is `data`."""
 
 
+def _delay_ms(delay: Seconds) -> int:
+    if (delay_ms := ms("delay", delay)) > _DELAY_MS_MAX:
+        raise ValueError("`delay` must be at most 30 days; schedule a new job for a later time")
+    return delay_ms
+
+
 class Retry(Exception):
     """Raise it to get the entry again after `delay`, instead of the policy's backoff."""
 
     def __init__(self, reason: str = "", *, delay: Seconds | None = None) -> None:
         super().__init__(reason)
-        self.delay_ms = None if delay is None else min(ms(delay), _DELAY_MS_MAX)
+        if isinstance(reason, int | float | timedelta):
+            raise TypeError(f"the first argument is the reason; write Retry(delay={reason!r})")
+        self.delay_ms = None if delay is None else _delay_ms(delay)
 
 
 class Reject(Exception):
@@ -94,7 +103,7 @@ class Snooze(Exception):
 
     def __init__(self, delay: Seconds) -> None:
         super().__init__(delay)
-        self.delay_ms = min(ms(delay), _DELAY_MS_MAX)
+        self.delay_ms = _delay_ms(delay)
 
 
 def _refuse_save(_: object) -> None:

@@ -1,14 +1,15 @@
 """The options of a group, to their messages."""
 
 from collections.abc import Sequence
-from typing import TypedDict
+from typing import Literal, TypedDict
 
 from ._entry import Seconds, ms
+from ._selection import refuse_unset
 from .v1 import groups_pb2
 
 
 class Options(TypedDict, total=False):
-    """Those of `XGROUP SETPOLICY`. 0 is no limit."""
+    """Those of `XGROUP SETPOLICY`. 0 turns an option off. But a declaration never lowers `keep_outcomes`, and never turns it off."""
 
     ack_wait: Seconds
     backoff: Sequence[Seconds]
@@ -20,7 +21,7 @@ class Options(TypedDict, total=False):
     jitter_percent: int
     fair_by: str
     per_key: int
-    rate: tuple[int, Seconds]
+    rate: tuple[int, Seconds] | Literal[0]
     max_backlog: int
     priority_by: str
     keep_outcomes: Seconds
@@ -47,27 +48,29 @@ def policy_of(options: Options) -> groups_pb2.Policy:
         raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
     if options.get("keep_outcomes") is True:
         raise TypeError("`keep_outcomes` is the time for which they are kept, such as 3600 seconds")
-    if isinstance(options.get("rate"), int | float):
+    refuse_unset(options)
+    rate = options.get("rate") or (0, 0)
+    if isinstance(rate, int | float):
         raise TypeError("`rate` is a pair of jobs and seconds, such as (2, 1)")
     controls = groups_pb2.Controls(
         order_by=options.get("order_by"), pending_max=options.get("max_pending"), jitter_percent=options.get("jitter_percent")
     )
-    deliveries, window = options.get("rate", (0, 0))
+    deliveries, window = rate
     quotas = groups_pb2.Quotas(
         fair_by=options.get("fair_by"),
         per_key=options.get("per_key"),
         rate_deliveries=deliveries,
-        rate_window_ms=ms(window),
+        rate_window_ms=ms("rate", window),
         backlog_max=options.get("max_backlog"),
     )
-    job_options = groups_pb2.JobOptions(priority_by=options.get("priority_by"), keep_outcomes_ms=ms(options.get("keep_outcomes", 0)))
+    job_options = groups_pb2.JobOptions(priority_by=options.get("priority_by"), keep_outcomes_ms=ms("keep_outcomes", options.get("keep_outcomes", 0)))
     policy = groups_pb2.Policy(
-        ack_wait_ms=ms(options.get("ack_wait", 30)),
-        backoff_ms=map(ms, options.get("backoff", ())),
+        ack_wait_ms=ms("ack_wait", options.get("ack_wait", 30)),
+        backoff_ms=[ms("backoff", it) for it in options.get("backoff", ())],
         deliveries_max=options.get("max_deliver"),
         dead_letter_stream=options.get("dead_letter"),
         protect=options.get("protect", False),
-        start_within_ms=ms(options["start_within"]) if "start_within" in options else None,
+        start_within_ms=ms("start_within", options["start_within"]) if "start_within" in options else None,
         # Unset, they accept what an operator has added.
         controls=controls if controls.ByteSize() else None,
         quotas=quotas if quotas.ByteSize() else None,

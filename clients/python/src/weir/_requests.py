@@ -35,8 +35,10 @@ def append_all_request(
     last_id: str = ANY_ID,
     first_wins: bool = False,
 ) -> streams_pb2.AppendAllRequest:
+    if not (messages := new_entries(entries)) and last_id != ANY_ID:
+        raise ValueError("`last_id` needs at least one entry")
     return streams_pb2.AppendAllRequest(
-        stream=stream, entries=new_entries(entries), last_id=condition_of(last_id), **own_id(request_id, producer, first_wins)
+        stream=stream, entries=messages, last_id=condition_of(last_id), **own_id(request_id, producer, first_wins)
     )
 
 
@@ -54,4 +56,6 @@ def own_id(request_id: str | None, producer: str, first_wins: bool) -> dict[str,
         return {}
     if not isinstance(request_id, str | bytes):
         raise TypeError(f"request_id must be text, not {type(request_id).__name__}: write str({request_id!r})")
+    if not (request_id and producer):
+        raise ValueError("`request_id` and `producer` can't be empty")
     return {"producer": producer, "request_id": request_id, "first_wins": first_wins}

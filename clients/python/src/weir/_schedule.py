@@ -51,6 +51,8 @@ def _request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleReq
         raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
     if len(when.keys() & {"delay", "at", "every", "cron"}) != 1 or ("zone" in when and "cron" not in when):
         raise TypeError("give one of delay, at, every and cron; zone goes with cron")
+    if when.get("name") == "":
+        raise ValueError("`name` can't be empty; leave it out to get one")
     if when.get("no_overlap") and not when.keys() & {"every", "cron"}:
         raise TypeError("no_overlap goes with every or cron")
     request = streams_pb2.ScheduleRequest(
@@ -58,19 +60,19 @@ def _request(stream: str, fields: Fields, when: When) -> streams_pb2.ScheduleReq
     )
     if "max_wait" in when:
         # 0 would be no limit.
-        request.wait_ms_max = max(ms(when["max_wait"]), 1)
+        request.wait_ms_max = max(ms("max_wait", when["max_wait"]), 1)
     if (request_id := when.get("request_id")) is not None:
         named = job_request(request_id, when.get("producer", "app"))
         request.producer, request.request_id = named.producer, named.request_id
     if "delay" in when:
-        request.delay_ms = ms(when["delay"])
+        request.delay_ms = ms("delay", when["delay"])
     elif "at" in when:
         # `now()` and `utcnow()` both lack one, and mean different times.
-        if when["at"].utcoffset() is None:
-            raise ValueError("`at` needs a time zone, as in datetime.now(UTC)")
-        request.time_ms = ms(when["at"].timestamp())
+        if not isinstance(when["at"], datetime) or when["at"].utcoffset() is None:
+            raise ValueError("`at` needs a datetime with a time zone, as in datetime.now(UTC)")
+        request.time_ms = ms("at", when["at"].timestamp())
     else:
-        repeat = streams_pb2.Repeat(every_ms=ms(when.get("every", 0)), cron=when.get("cron"), zone=when.get("zone"))
+        repeat = streams_pb2.Repeat(every_ms=ms("every", when.get("every", 0)), cron=when.get("cron"), zone=when.get("zone"))
         repeat.no_overlap = when.get("no_overlap", False)
         request.repeat.CopyFrom(repeat)
     # The others need the caller's name, and the node says so.

@@ -4,13 +4,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from ._cursor import StoredAs
 from ._entry import Entry, fields_of, id_of
 from ._errors import LettersKept
 from ._job import Job
 from ._job_state import JobState, state_of
 from ._nodes import Call, Calls
-from ._selection import Selection, selection_fields
+from ._selection import Selection, StoredAs, selection_fields
 from ._shared_reads import BATCH_COUNT_MAX
 from ._waits import Names
 from .v1 import groups_pb2
@@ -24,7 +23,7 @@ class Redriven(NamedTuple):
 
 @dataclass(frozen=True)
 class ListedJob(Entry):
-    """A job's entry, with the state that it had when it was listed."""
+    """A job's entry, with the state that it had when it was listed. A scheduled job has an empty id; its state has its name."""
 
     state: JobState
     _convert: Callable[[Job], Any] = field(repr=False, compare=False)
@@ -54,7 +53,7 @@ class JobListing:
         page = yield Call(lambda node: node.groups.ListJobs, self._request, repeatable=True)
         self._request.page_token = page.next_page_token
         self.is_done = not page.next_page_token
-        return [ListedJob(id_of(it.entry.id), fields_of(it.entry), state_of(it.job), self._convert) for it in page.jobs]
+        return [ListedJob(id_of(it.entry.id) if it.entry.HasField("id") else "", fields_of(it.entry), state_of(it.job), self._convert) for it in page.jobs]
 
 
 def cancel_selected(names: Names, selection: groups_pb2.Selection, reason: str, dry_run: bool) -> Calls[int]:

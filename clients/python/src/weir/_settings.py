@@ -36,6 +36,8 @@ class Settings:
         login = base64.b64encode(f"{user or 'default'}:{password or ''}".encode()).decode()
         self.login: Metadata = (("authorization", f"Basic {login}"),) if user or password else ()
         self.tls = tls
+        if not (isinstance(timeout, int | float) and timeout > 0):
+            raise ValueError(f"`timeout` must be a number of seconds above 0, not {timeout!r}")
         self.timeout = timeout
         self.proxy = proxy
 

@@ -41,7 +41,7 @@ class Listing:
 
 
 def expire(stream: str, ttl: Seconds) -> Calls[None]:
-    request = streams_pb2.ExpireStreamRequest(stream=stream, ttl_ms=ms(ttl))
+    request = streams_pb2.ExpireStreamRequest(stream=stream, ttl_ms=ms("ttl", ttl))
     yield Call(lambda node: node.streams.ExpireStream, request, repeatable=True)
 
 
@@ -53,6 +53,6 @@ def delete(stream: str) -> Calls[bool]:
 def issue_token(
     *, stream: str = "", prefix: str = "", read: bool = False, append: bool = False, subject: str = "", ttl: Seconds | None = None
 ) -> Calls[str]:
-    ttl_ms = None if ttl is None else ms(ttl)
+    ttl_ms = None if ttl is None else ms("ttl", ttl)
     request = streams_pb2.IssueTokenRequest(stream=stream, prefix=prefix, read=read, append=append, subject=subject, ttl_ms=ttl_ms)
     return str((yield Call(lambda node: node.streams.IssueToken, request, repeatable=True)).token)

@@ -97,8 +97,9 @@ class Client:
         return await self._transport.run(append_multi(appends, request_id, producer, first_wins, self._tracing))
 
     async def _append(self, stream: str, request: Request) -> list[str]:
-        with self._tracing.sending(stream, request):
-            return await self._transport.session.appender.append_async(stream, request)
+        session = self._transport.session
+        with self._tracing.sending(stream, request), session.open_requests.noting([stream], request):
+            return await session.appender.append_async(stream, request)
 
     async def schedule(self, stream: str, fields: Fields, **when: Unpack[When]) -> str:
         """Appends an entry after a `delay`, `at` a time, `every` so often, or by `cron` in a `zone`. Returns its name.

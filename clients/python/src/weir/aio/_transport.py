@@ -16,8 +16,11 @@ from .._process import prepare_for_async_grpc
 from .._settings import Settings
 from .._shared_reads import SharedReads, SmallRead
 from .._steps import drive_async
+from ..v1.groups_pb2 import CancelJobRequest, GetJobsRequest
+from ..v1.streams_pb2 import AppendMultiRequest, ScheduleRequest
 from ._gate import Gate
 from ._job_watches import JobWatches
+from ._open_requests import OpenRequests
 from ._shared_writes import SharedWrites, SmallWrite
 from ._tasks import finish_in_background, result_of
 from ._waits import AsyncWaits
@@ -47,6 +50,17 @@ class Transport:
         return await drive_async(calls, self.call)
 
     async def call(self, call: Call) -> Any:  # noqa: ANN401
+        request = call.request
+        open_requests = self.session.open_requests
+        if isinstance(request, ScheduleRequest | AppendMultiRequest):
+            streams = [request.stream] if isinstance(request, ScheduleRequest) else [it.stream for it in request.appends]
+            with open_requests.noting(streams, request):
+                return await self._send(call)
+        if isinstance(request, GetJobsRequest | CancelJobRequest) and request.HasField("request"):
+            await open_requests.wait_for(request)
+        return await self._send(call)
+
+    async def _send(self, call: Call) -> Any:  # noqa: ANN401
         session = self.session
         if isinstance(call.request, SmallRead) and call.may_share and (response := await session.shared_reads.read_async(call.request)) is not None:
             return response
@@ -69,6 +83,7 @@ class Session:
         self.reads = Gate(nodes.timeout)
         self.followers = Gate(nodes.timeout)
         self.appender = Appender(nodes, self._start_batch)
+        self.open_requests = OpenRequests()
         self.shared_reads = SharedReads(nodes, self._start)
         self.shared_writes = SharedWrites(nodes, self.unary_calls, self._start_sending, self._perform)
         self._watches = JobWatches(nodes)
