@@ -204,8 +204,6 @@ pub enum Behaviour {
     RefusalsUndo,
     /// The items that a savepoint shares with its stream don't count against its limit.
     SharedSavepoints,
-    /// A blocked job whose entry was removed is unknown at once, and not only when its turn comes.
-    RemovedJobsAreUnknown,
 }
 
 impl Behaviour {
@@ -289,8 +287,7 @@ impl Behaviour {
             | Self::UnsetValuesStay
             | Self::NoAckPassesRetries
             | Self::RefusalsUndo
-            | Self::SharedSavepoints
-            | Self::RemovedJobsAreUnknown => Rules::V19,
+            | Self::SharedSavepoints => Rules::V19,
         }
     }
 }

@@ -46,9 +46,7 @@ impl Stream {
                     JobState::Ended { end: End::Cancelled { reason: Bytes::new() }, ended_ms: None }
                 }
             });
-        } else if group.is_unfinished(id)
-            && (!rules.has(Behaviour::RemovedJobsAreUnknown) || self.still_contains(blocks, id)?)
-        {
+        } else if group.is_unfinished(id) {
             return Ok(JobState::Waiting(group.waits_for(rules, now_ms, id)));
         }
         if is_ahead && self.contains(blocks, id)? {

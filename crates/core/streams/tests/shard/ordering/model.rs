@@ -579,15 +579,13 @@ impl Model {
 
     fn own_state(&self, id: u64, now_ms: u64) -> &'static str {
         let exists = self.entries.contains_key(&id);
-        let is_blocked = self.blocked.contains(&id)
-            && (exists || !self.rules.has(Behaviour::RemovedJobsAreUnknown));
         match self.pending.get(&id) {
             Some(pending) if pending.due_ms.is_none() => "running",
             Some(_) if exists && id <= self.position => "retrying",
             _ if self.cancelled_ahead.contains(&id) || self.cancelled_runs.contains_key(&id) => {
                 "cancelled"
             }
-            _ if exists && id > self.position || is_blocked => "waiting",
+            _ if exists && id > self.position || self.blocked.contains(&id) => "waiting",
             _ => match self.outcomes.get(&id).zip(self.keep_outcomes_ms) {
                 Some(((how, at_ms), keep_ms)) if at_ms + keep_ms > now_ms => how,
                 _ => "unknown",
