@@ -33,7 +33,10 @@ pub(super) async fn trim(world: &mut World) -> anyhow::Result<Promise> {
         ..Default::default()
     });
     world.streams.trim_stream(request).await?;
-    Ok(world.removed(|id| id < from))
+    // The trim stops at the first entry that a group has blocked.
+    let left = world.entries_of(&world.stream.clone());
+    let may_stop = world.groups.values().any(|it| it.newest_wins);
+    Ok(world.removed(|id| id < from && !(may_stop && left.contains_key(&id))))
 }
 
 pub(super) async fn delete_entries(world: &mut World) -> anyhow::Result<Promise> {
@@ -67,7 +70,10 @@ pub(super) async fn erase(world: &mut World) -> anyhow::Result<Promise> {
     }
     for group in world.groups.keys() {
         let state = world.state(group, marker);
-        let ending = if state == State::Done { state } else { State::Cancelled };
+        // No condition can match the fields of a running job whose entry is gone.
+        let stays =
+            state == State::Done || state == State::Running && !world.has_entry(group, marker);
+        let ending = if stays { state } else { State::Cancelled };
         promise.add(group, marker, &[State::Unknown, ending]);
     }
     Ok(promise)
